@@ -9,11 +9,11 @@ use super::tokens::TokenOwner;
 use super::{AccessControl, files, tokens};
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
+use muster_core::access::audit::AuditActor;
 use muster_core::access::{
     AccessRequirement, Account, AnonymousAccess, Credential, Lockout, Login, LoginEnded, PermissionSet,
     Principal,
 };
-use muster_core::audit::AuditActor;
 use muster_protocols::access::{AccessDenied, Authenticator, Credentials};
 use muster_protocols::http::{Auditor, HttpFuture};
 use muster_raft::{AuditContext, NotLoaded};

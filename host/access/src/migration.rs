@@ -6,7 +6,7 @@ use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
 use muster_api::import_items::{AccessItem, OTHER_HOLDERS};
 use muster_core::access::{AccessCommand, Permission, RedactedString, User};
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
 use ring::digest::{SHA256, digest};
 use std::collections::BTreeSet;

@@ -6,12 +6,12 @@ use super::passwords::MAX_PASSWORD_BYTES;
 use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
+use muster_core::access::audit::AuditActor;
 use muster_core::access::{
     AccessRequirement, ConnectionReview, LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable,
     MissingPermission, Principal, ResourceKind,
 };
-use muster_core::audit::AuditActor;
-use muster_core::text::truncate_chars;
+use muster_core::base::text::truncate_chars;
 use muster_raft::AuditContext;
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, RandomState};

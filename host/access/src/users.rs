@@ -17,11 +17,11 @@ use base64::engine::general_purpose::STANDARD;
 use muster_api::reasons::{ErrorReason, HasReason};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
+use muster_core::access::audit::AuditActor;
 use muster_core::access::{
     ADMINISTRATOR, AccessCommand, ApiKey, AuthPolicy, InvalidPermission, MAX_GROUP_CHARS, Permission,
     Provider, RedactedString, User,
 };
-use muster_core::audit::AuditActor;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::{
     AssignRoleOutcome, CommandOutcome, CreateAdminOutcome, CreateOutcome, UpdateOutcome,

@@ -4,7 +4,7 @@ use crate::Output;
 use crate::common::ServiceParams;
 use crate::views::ServiceName;
 use muster_core::events::{self, HealthState, Strip, ValueChange};
-use muster_core::instance::Cause;
+use muster_core::model::instance::Cause;
 
 routes! {
     StreamEvents: Get "/v3/admin/muster/events", Read Namespaces => Event,

@@ -3,7 +3,7 @@
 use crate::common::{MissingMember, ServiceParams};
 use crate::naming::{CheckSource, InstanceOrigin, InstanceOverrides, InstanceValues};
 use crate::views::{CheckOutcome, PushState, ServiceName};
-use muster_core::check_state::CheckState;
+use muster_core::verdicts::check_state::CheckState;
 use serde_json::{Number, Value};
 use std::collections::BTreeMap;
 

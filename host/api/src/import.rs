@@ -3,7 +3,7 @@
 use crate::Input;
 use crate::naming::{InstanceParams, RegistrationParams};
 use muster_core::Metadata;
-use muster_core::import::ImportResult;
+use muster_core::migration::import::ImportResult;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The own services that could not fall back to a site.
 
 use crate::common::is_default;
-use muster_core::site_views::{CoverageGap, ServiceEndpoints};
+use muster_core::views::sites::{CoverageGap, ServiceEndpoints};
 
 routes! {
     ListSiteGaps: Get "/v3/admin/muster/sites/gaps", Read Services => SiteGapList;

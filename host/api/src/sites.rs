@@ -253,7 +253,7 @@ impl From<&Instance> for ServingInstance {
 impl From<ServingInstance> for Instance {
     fn from(listed: ServingInstance) -> Self {
         Self {
-            cluster: muster_core::ids::cluster(&listed.cluster_name),
+            cluster: muster_core::base::ids::cluster(&listed.cluster_name),
             weight: listed.weight,
             metadata: listed.metadata,
             id: listed.instance_id.map(Into::into),

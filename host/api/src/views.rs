@@ -5,10 +5,10 @@
 use crate::common::{MissingMember, ServiceParams, is_default};
 use crate::naming::{CheckSource, EffectiveCheck, HealthChecker, InstanceOrigin, ServiceSelector};
 use muster_core::access::LoginEnded;
-use muster_core::concern::Concern;
 use muster_core::incidents::CauseCount;
 use muster_core::naming::{HealthSummary, InstanceCause, PrimaryStatus};
-use muster_core::plugin::Outcome;
+use muster_core::verdicts::concern::Concern;
+use muster_core::verdicts::plugin::Outcome;
 use muster_core::{Metadata, ServiceKey};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -108,7 +108,7 @@ types! {
         pub fallback_sites: Vec<String>,
         /// Present if any of its callers get the instances of other sites.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub destination: Option<muster_core::site_views::CallDestination>,
+        pub destination: Option<muster_core::views::sites::CallDestination>,
         /// The ids of its incidents. Absent from the details of a service.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub incidents: Vec<String>,

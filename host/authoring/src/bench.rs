@@ -8,7 +8,7 @@ use muster_command::arguments::PluginSettingsArgs;
 use muster_command::columns::with_header;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
-use muster_core::plugin::{PluginKind, Settings};
+use muster_core::verdicts::plugin::{PluginKind, Settings};
 use muster_wasm::{CheckCall, LiveCall, LookupCall, PluginHost, PluginHostOptions};
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::sources::{SourceDigests, record_build};
 use super::{Failure, debug_info, first_manifest, load_component, sdk_copy};
 use muster_base::text::read_text;
 use muster_command::{exit, print_line, runtime, warn};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_trust::{manifest_sections, named_digest, with_digest};
 use muster_wasm::{ComponentInfo, PluginManifest};
 use serde_json::Value;

@@ -4,7 +4,7 @@ use crate::call::{CallCommand, LoadedPlugin, PluginCallArgs};
 use muster_command::columns::with_header;
 use muster_command::output::OutputArgs;
 use muster_command::{Failure, exit, runtime};
-use muster_core::plugin::Verdict;
+use muster_core::verdicts::plugin::Verdict;
 use muster_wasm::{CheckCall, FaultVerdict, LiveCall, TraceStep};
 use serde_json::{Value, json};
 

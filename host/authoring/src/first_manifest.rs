@@ -1,7 +1,7 @@
 //! Derives the manifest of a project that has none from its component.
 
 use super::{Failure, host, load_one};
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind};
 use muster_rollout::plugins::{self, PluginComponent};
 use muster_wasm::{ComponentInfo, PluginManifest};
 use std::path::Path;

@@ -3,7 +3,7 @@
 use super::{Failure, PluginLocation, host, load_component, locate};
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime, warn};
-use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
+use muster_core::verdicts::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_rollout::PluginSelection;
 use muster_rollout::plugins::{self, PluginComponent};
 use muster_settings::Settings;

@@ -5,7 +5,7 @@
 //! `sdk/templates/script`.
 
 use super::embedded::{self, EmbeddedFile, files};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 
 /// Template files for one language.
 #[derive(Debug)]

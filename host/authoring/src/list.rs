@@ -33,7 +33,7 @@ pub(super) struct CandidateRow {
 }
 
 fn default_cluster() -> String {
-    muster_core::ids::DEFAULT_CLUSTER.into()
+    muster_core::base::ids::DEFAULT_CLUSTER.into()
 }
 
 const fn default_weight() -> f64 {

@@ -3,7 +3,7 @@
 use crate::{backtrace, project, sources};
 use muster_base::shell;
 use muster_command::Failure;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_rollout::plugins::{self, PluginComponent};
 use muster_settings::Settings;
 use muster_trust::Package;

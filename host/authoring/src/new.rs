@@ -3,7 +3,7 @@
 use super::embedded::{self, RustTemplate};
 use super::{Failure, languages, sdk_copy};
 use muster_command::{exit, print_line};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@ use crate::faults;
 use crate::run::{self, PluginRunArgs};
 use crate::{backtrace, watch};
 use muster_command::{Failure, runtime};
-use muster_core::plugin::Verdict;
+use muster_core::verdicts::plugin::Verdict;
 use muster_wasm::{HostCall, LiveCall, TraceEnd, TraceStep};
 use serde_json::{Value, json};
 use std::time::Duration;

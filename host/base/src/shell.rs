@@ -1,6 +1,6 @@
 //! Formats the arguments of commands that a message asks the reader to run.
 
-use muster_core::ids::DEFAULT_GROUP;
+use muster_core::base::ids::DEFAULT_GROUP;
 use std::borrow::Cow;
 
 /// Quotes `text` for a POSIX shell, if necessary.
@@ -29,7 +29,7 @@ pub fn end_evacuation(scope: &muster_core::sites::EvacuationScope) -> String {
 }
 
 /// Returns the command that ends the drain of a host.
-pub fn end_host_drain(drain: &muster_core::host_drain::HostDrain) -> String {
+pub fn end_host_drain(drain: &muster_core::model::host_drain::HostDrain) -> String {
     let is_pattern = drain.namespace.contains('*');
     let namespace = if is_pattern { String::new() } else { format!(" -n {}", quote(&drain.namespace)) };
     format!("muster instance drain --undo{namespace} {}", quote(&drain.host))

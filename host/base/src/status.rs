@@ -7,7 +7,7 @@
 use arc_swap::ArcSwapOption;
 use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::cluster::write_failure::WriteFailure;
-use muster_core::switches::Switches;
+use muster_core::model::switches::Switches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use tokio::sync::watch;

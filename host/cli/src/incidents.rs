@@ -12,7 +12,7 @@ use muster_command::namespaces;
 use muster_core::incidents::{
     AffectedService, CauseCount, ChangeKind, CommonTraits, Incident, PrecedingChange,
 };
-use muster_core::instance::Cause;
+use muster_core::model::instance::Cause;
 use muster_core::naming::ServiceState;
 use serde_json::json;
 use std::collections::BTreeSet;

@@ -289,7 +289,7 @@ enum ProbeCommand {
 /// Runs the command line.
 /// While a node runs, `release_memory` is called every second to return unused memory to the system.
 pub fn run(release_memory: fn()) -> ExitCode {
-    muster_core::hash::set_key(rand::random());
+    muster_core::base::hash::set_key(rand::random());
     let cli = invocation::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
     if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {
         // Every file that these commands create may hold users' data.

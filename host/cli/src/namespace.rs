@@ -11,8 +11,8 @@ use muster_api::naming::ListCheckBindings;
 use muster_api::reasons::ErrorReason;
 use muster_api::views::ListServiceSummaries;
 use muster_command::namespaces::{describe_missing, select};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {

@@ -6,8 +6,8 @@ use muster_api::common::ConfigParams;
 use muster_base::shell;
 use muster_command::namespaces;
 use muster_command::service_client::ServiceClient;
+use muster_core::base::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::config::canonical_namespace;
-use muster_core::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 /// Selects a node, namespace and group.
 #[derive(Debug, clap::Args)]

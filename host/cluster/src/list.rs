@@ -5,7 +5,7 @@ use arc_swap::ArcSwap;
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::members::Peer;
-use muster_core::plugin::FoundMember;
+use muster_core::verdicts::plugin::FoundMember;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

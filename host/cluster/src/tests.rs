@@ -8,7 +8,7 @@ use muster_base::tasks::Tasks;
 use muster_core::cluster::fitness::QuorumHistory;
 use muster_core::cluster::{DistroMessage, MemberView, NodeId, PORT_OFFSET};
 use muster_core::persist::MIN_COMMAND_LEVEL;
-use muster_core::plugin::FoundMember;
+use muster_core::verdicts::plugin::FoundMember;
 use muster_raft::{RaftOptions, Store};
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Argument parsers shared by several commands.
 
 use crate::Failure;
-use muster_core::plugin;
+use muster_core::verdicts::plugin;
 use muster_settings::declaration::read_script;
 use muster_settings::parse_duration;
 use serde_json::{Map, Value};

@@ -4,8 +4,8 @@ use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use crate::{Failure, warn};
 use muster_api::namespaces::{ListNamespaces, Namespace};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 use muster_settings::nearest;
 
 /// Returns the namespace with the ID `argument`, or else the one with that name.

@@ -13,11 +13,11 @@ use muster_api::naming::{
 };
 use muster_api::views::{CheckTest, TestCheck};
 use muster_base::shell;
-use muster_core::ids::ServiceKey;
-use muster_core::naming::OverrideField;
-use muster_core::service::{
+use muster_core::base::ids::ServiceKey;
+use muster_core::model::service::{
     CheckerSettings, ClusterSettings, DATABASE_CHECKERS, FOLLOW_REPLICATION, SETTING_REPLICATION,
 };
+use muster_core::naming::OverrideField;
 use serde_json::json;
 
 /// A change to a service, which can be planned before it is sent.

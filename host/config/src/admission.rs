@@ -7,8 +7,8 @@ use crate::syntax::{self, ContentSyntaxError};
 use crate::validation::{Validation, ValidationContext};
 use crate::{ConfigService, version_of};
 use muster_api::configs::{ConfigFinding, FindingSeverity};
+use muster_core::access::approval::ApprovalRequired;
 use muster_core::access::{Action, Principal};
-use muster_core::approval::ApprovalRequired;
 use muster_core::config::{
     ConfigKey, ConfigOp, ConfigType, ExpectedVersion, MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_GRAY_VERSIONS,
     PublishMetadata, QuotaExceeded, QuotaScope, SyntaxCheck, check, check_metadata,

@@ -2,13 +2,13 @@
 
 use crate::syntax::ContentSyntaxError;
 use muster_api::configs::{ConfigFinding, RefusalCause};
-use muster_core::approval::{ApprovalDenied, ApprovalRequired};
+use muster_core::access::approval::{ApprovalDenied, ApprovalRequired};
 use muster_core::config::{
     ConfigKey, ConfigType, InvalidConfig, MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES,
     MAX_PROPOSALS, QuotaExceeded,
 };
 use muster_core::migration::ReadOnly;
-use muster_core::validate::InvalidParam;
+use muster_core::model::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
 
 /// Maximum number of findings in an error message or a header.

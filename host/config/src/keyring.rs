@@ -7,8 +7,8 @@
 use crate::md5_of;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use muster_core::base::scope::Scope;
 use muster_core::config::{Config, ConfigKey, ConfigVersion, Md5, Seal};
-use muster_core::scope::Scope;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 

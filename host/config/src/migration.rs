@@ -10,18 +10,18 @@ use futures_util::future::join_all;
 use muster_api::import_items::{ConfigItem, SourceVersion};
 use muster_core::Millis;
 use muster_core::access::Principal;
+use muster_core::base::ids::PUBLIC;
+use muster_core::base::text::truncate_chars;
 use muster_core::config::{
     CIPHER_PREFIX, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion,
     EditTerms, HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace,
     NamespaceOp, PublishMetadata, canonical_namespace, check, check_metadata,
 };
-use muster_core::ids::PUBLIC;
-use muster_core::import::{ImportResult, ImportStatus};
-use muster_core::name_rules::NameRules;
+use muster_core::migration::import::{ImportResult, ImportStatus};
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::validate;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::EditOutcome;
-use muster_core::text::truncate_chars;
-use muster_core::validate;
 use std::collections::BTreeMap;
 
 /// Dumps have times in whole seconds, and Nacos stamps a change and its history record separately.

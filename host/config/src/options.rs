@@ -1,6 +1,6 @@
 //! Limits of the configuration centre.
 
-use muster_core::name_rules::NameRules;
+use muster_core::model::name_rules::NameRules;
 use std::time::Duration;
 
 /// Settings of the configuration centre.

@@ -3,7 +3,7 @@
 use crate::change::{Author, Change};
 use crate::error::PublishError;
 use muster_core::Millis;
-use muster_core::approval::ApprovalDenied;
+use muster_core::access::approval::ApprovalDenied;
 use muster_core::config::{MAX_PROPOSAL_BYTES, MAX_PROPOSALS, ProposedChange};
 use muster_core::persist::RowKey;
 use parking_lot::RwLock;

@@ -5,7 +5,7 @@ use crate::cache::LARGE_CONTENT_BYTES;
 use crate::change::{Author, Change, Edit};
 use crate::write::check_outcome;
 use crate::{ConfigService, PublishError, ReadError, md5_of, offload_if};
-use muster_core::approval::ApprovalKind;
+use muster_core::access::approval::ApprovalKind;
 use muster_core::config::{
     ConfigEdit, ConfigKey, ConfigOp, EditTerms, ProposalDecision, ProposalOutcome, ProposedChange,
 };

@@ -5,7 +5,7 @@ use crate::error::{PublishError, ReadError, SecretError};
 use crate::keyring::{EncryptionKey, SealedContent};
 use crate::{ConfigService, md5_of};
 use muster_api::configs::EncryptionProgress;
-use muster_core::audit::{AuditEntry, AuditLogKind};
+use muster_core::access::audit::{AuditEntry, AuditLogKind};
 use muster_core::config::{ConfigKey, MAX_SECRET_BYTES, Md5, ProposedChange, Seal};
 use muster_core::persist::{Command, MAX_INLINE, Reseal, SealedText};
 use std::collections::HashSet;

@@ -8,11 +8,11 @@ use muster_api::configs::{
     EncryptionProgress, EncryptionReport, EncryptionStatus, KeyUsage, StoredContents, UnmatchedPattern,
 };
 use muster_cluster::missing_members;
+use muster_core::base::scope::{RuleScope, ScopeTarget};
 use muster_core::config::{
     ConfigKey, ConfigVersion, EditTerms, ExpectedVersion, MAX_SECRET_BYTES, PublishMetadata, Seal,
 };
-use muster_core::scope::{RuleScope, ScopeTarget};
-use muster_core::unmatched::Unmatched;
+use muster_core::views::unmatched::Unmatched;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of versions that one request encrypts.

@@ -1,9 +1,9 @@
 //! The rules that a reload replaces, and the configurations that their scopes are compared with.
 
 use crate::ConfigService;
-use muster_core::approval::ApprovalRules;
+use muster_core::access::approval::ApprovalRules;
 use muster_core::config::SyntaxRules;
-use muster_core::unmatched::Inventory;
+use muster_core::views::unmatched::Inventory;
 use std::sync::Arc;
 
 /// The rules for changes of configurations.

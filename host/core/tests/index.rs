@@ -1,11 +1,11 @@
 //! Property tests: after any sequence of operations, snapshots match the publications, the client index is
 //! consistent, and a state rebuilt from the stored rows equals the original.
 
+use muster_core::model::service::{Selector, ServiceMetadata};
 use muster_core::naming::{
     Effect, GroupRole, Heartbeat, Naming, NamingOptions, ServiceSnapshot, Subscription, WriteKind,
 };
 use muster_core::persist::{Command, HealthTransition, MemoryRows, RowChange, Rows};
-use muster_core::service::{Selector, ServiceMetadata};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Property test: the explanation of a query agrees with its result.
 
+use muster_core::model::service::ServiceMetadata;
 use muster_core::naming::{ExclusionStep, InstanceQuery, Protection, ServiceSnapshot};
-use muster_core::service::ServiceMetadata;
 use muster_core::{Instance, ServiceKey};
 use proptest::prelude::*;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use muster_core::cluster::{
     DistroMessage, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, Version,
 };
 use muster_core::events::{HealthHistory, Reason, ServiceTracker, ServiceUpdate};
-use muster_core::instance::Cause;
+use muster_core::model::instance::Cause;
 use muster_core::naming::{Effect, Naming, ServiceSnapshot};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::alloc::{GlobalAlloc, Layout, System};

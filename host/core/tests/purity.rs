@@ -78,7 +78,7 @@ fn core_has_one_hasher() {
     for text in ["use std::collections::{BTreeMap,\nHashSet};", "std::collections::HashMap::new()"] {
         assert!(names_another_hasher(text), "{text}");
     }
-    for (path, text) in sources().iter().filter(|(path, _)| !path.ends_with("src/hash.rs")) {
-        assert!(!names_another_hasher(text), "{} must use the types of `crate::hash`", path.display());
+    for (path, text) in sources().iter().filter(|(path, _)| !path.ends_with("src/base/hash.rs")) {
+        assert!(!names_another_hasher(text), "{} must use the types of `crate::base::hash`", path.display());
     }
 }

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use muster_core::cluster::NodeId;
+use muster_core::model::switches::Switches;
 use muster_core::naming::{Effect, Naming, Subscription};
-use muster_core::switches::Switches;
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 
 fn service() -> ServiceKey {

@@ -1,8 +1,8 @@
 //! Selects the instances of `ROLE.NAME` by the fact `role` that their check publishes.
 
 use muster_core::Listed;
-use muster_core::facts::{PRIMARY, REPLICA};
-use muster_core::listed::FactAge;
+use muster_core::model::listed::FactAge;
+use muster_core::verdicts::facts::{PRIMARY, REPLICA};
 
 /// Returns whether the role's name exists for every service, so that a failover never makes it NXDOMAIN.
 pub(crate) fn is_standard(role: &str) -> bool {
@@ -27,7 +27,7 @@ pub(crate) fn retain(instances: &mut Vec<Listed>, role: &str) {
 mod tests {
     use super::*;
     use muster_core::Instance;
-    use muster_core::facts::{KEY_ROLE, KEY_STALE};
+    use muster_core::verdicts::facts::{KEY_ROLE, KEY_STALE};
 
     #[test]
     fn stale_role_yields_to_a_confirmed_one() {

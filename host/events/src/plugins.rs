@@ -2,8 +2,8 @@
 
 use muster_core::Millis;
 use muster_core::events::{Event, EventKind, PluginEvent, Reason, Subject};
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{DesiredPlugin, PluginDigests, VersionId};
+use muster_core::verdicts::plugin::PluginKind;
 use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 
 use futures_util::future::BoxFuture;
 use muster_core::ServiceKey;
+use muster_core::base::ids::ServiceMap;
 use muster_core::events::ServiceUpdate;
-use muster_core::ids::ServiceMap;
 use muster_core::naming::ServiceSnapshot;
 use std::sync::Arc;
 

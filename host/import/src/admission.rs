@@ -7,11 +7,11 @@ use muster_api::members::{GetStatus, StatusResponse};
 use muster_api::naming::format_address;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
-use muster_core::import::ImportResult;
-use muster_core::name_rules::NameRules;
+use muster_core::migration::import::ImportResult;
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::validate::{self, InvalidParam};
 use muster_core::naming::ParamLimits;
-use muster_core::validate::{self, InvalidParam};
-use muster_core::{Instance, ServiceKey, ids};
+use muster_core::{Instance, ServiceKey, base::ids};
 
 async fn target_limits(server: &NodeClient) -> Result<ParamLimits, Failure> {
     let response = server.call(&GetStatus::default()).await?.data;

@@ -9,7 +9,7 @@ use super::lease::Lease;
 use super::services::{DurableService, Part, PartId};
 use crate::source::ServiceName;
 use muster_command::Failure;
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,7 +15,7 @@ use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::signals::Signals;
 use muster_command::{Failure, eprint_line, exit, print_line, runtime};
-use muster_core::import::ImportStatus;
+use muster_core::migration::import::ImportStatus;
 use serde_json::json;
 
 const SAME_CLUSTER: &str = "the source is the cluster that --server names: pass an address of Nacos itself, \

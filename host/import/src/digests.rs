@@ -6,8 +6,8 @@ use crate::source::{Digest, Selection, Server};
 use muster_api::migration::{ListMigrationDigests, MigrationDigest};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::{CIPHER_PREFIX, ConfigKey, canonical_namespace};
-use muster_core::ids::PUBLIC;
 use muster_core::migration::{Decision, MigrationSide, ThreeWay};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,11 +5,11 @@ use muster_api::migration::{ChangeMigration, ListItemBases, MigrationResult, Rec
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::{Failure, eprint_line};
+use muster_core::base::text::truncate_chars;
 use muster_core::config::canonical_namespace;
 use muster_core::migration::{
     LEASE, LinkFindings, LinkReport, MAX_CHANGE_ITEMS, Migration, MigrationChange, MigrationSide,
 };
-use muster_core::text::truncate_chars;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;

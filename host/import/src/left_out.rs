@@ -2,7 +2,7 @@
 
 use super::entry::{Kind, Label};
 use crate::source::{Effect, Notice};
-use muster_core::import::ImportResult;
+use muster_core::migration::import::ImportResult;
 use serde_json::{Value, json};
 use std::fmt;
 

@@ -8,7 +8,7 @@ use muster_command::node_api::NodeClient;
 use muster_command::output::OutputArgs;
 use muster_command::service_client::ServiceClient;
 use muster_command::{Failure, exit, print_line, runtime, warn};
-use muster_core::ids::ServiceKey;
+use muster_core::base::ids::ServiceKey;
 use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

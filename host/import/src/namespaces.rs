@@ -3,9 +3,9 @@
 use crate::source::{Error, Record, Selection, Source};
 use muster_api::namespaces::Namespace;
 use muster_command::{Failure, namespaces::select};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
-use muster_core::validate;
+use muster_core::model::validate;
 
 /// Returns the IDs that `arguments` select.
 pub(super) async fn resolve(source: &Source, arguments: &[String]) -> Result<Vec<String>, Failure> {

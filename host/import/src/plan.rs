@@ -16,7 +16,7 @@ use muster_api::import_items::ConfigItem;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_core::access::ADMINISTRATOR;
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 const WRONG_MD5: &str = "it does not match the source's MD5, so it was edited by hand or damaged";

@@ -5,7 +5,7 @@ use super::left_out::{Cause, LeftOut};
 use crate::source::{Effect, Notice};
 use muster_base::escape;
 use muster_command::columns::table;
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use muster_api::import_items::AccessItem;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_core::access::ADMINISTRATOR;
-use muster_core::import::ImportStatus;
+use muster_core::migration::import::ImportStatus;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The contents of a role in the source, now or when it was copied.

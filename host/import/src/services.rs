@@ -11,11 +11,11 @@ use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_command::node_error::NodeError;
 use muster_command::service_client::{Request, ServiceClient};
-use muster_core::ids::ServiceKey;
-use muster_core::import::{ImportResult, ImportStatus};
-use muster_core::instance::KEY_WARNING;
-use muster_core::service::{ClusterSettings, Selector};
-use muster_core::{facts, validate};
+use muster_core::base::ids::ServiceKey;
+use muster_core::migration::import::{ImportResult, ImportStatus};
+use muster_core::model::instance::KEY_WARNING;
+use muster_core::model::service::{ClusterSettings, Selector};
+use muster_core::{model::validate, verdicts::facts};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,7 +10,7 @@ use muster_api::naming::GetSwitches;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_command::node_error::{NodeError, RequestFailure};
-use muster_core::import::ImportResult;
+use muster_core::migration::import::ImportResult;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! On-disk cache of the last good member list, for starting while the source is unavailable.
 
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
-use muster_core::plugin::FoundMember;
+use muster_core::verdicts::plugin::FoundMember;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use crate::plugin::member_address;
 use muster_api::lookup::LookupChange;
 use muster_cluster::MemberList;
 use muster_cluster::member::{Member, MemberState};
-use muster_core::plugin::FoundMember;
+use muster_core::verdicts::plugin::FoundMember;
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 

@@ -3,7 +3,7 @@
 use crate::active::ActiveLookup;
 use crate::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use crate::{LookupSchedule, MemberSource, SwitchError};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_rollout::plugins::{self, PluginComponent, PluginsError};
 use muster_rollout::{PluginPackage, PluginSelection, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;

@@ -26,7 +26,7 @@ pub use switch::{LookupHandle, SwitchError};
 
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
-use muster_core::plugin::{FoundMember, LookupResponse};
+use muster_core::verdicts::plugin::{FoundMember, LookupResponse};
 use muster_rollout::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_settings::{self as settings, millis};
 use std::future::Future;

@@ -2,7 +2,9 @@
 
 use crate::{MemberSource, NoMembers};
 use arc_swap::{ArcSwap, ArcSwapOption};
-use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
+use muster_core::verdicts::plugin::{
+    Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings,
+};
 use muster_rollout::ActiveTrials;
 use muster_rollout::plugins::PluginComponent;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};

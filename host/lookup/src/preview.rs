@@ -6,7 +6,7 @@ use crate::plugin::{LookupGrants, LookupInput, unknown_lookup_error};
 use crate::switch::{SWITCH_TIMEOUT, SwitchError};
 use muster_api::lookup::{LookupChange, LookupPreview};
 use muster_cluster::MemberList;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_rollout::plugins::{self, PluginComponent, PluginsError};
 use muster_rollout::{PluginSelection, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;

@@ -3,7 +3,7 @@
 
 use crate::http::ApiError;
 use muster_core::Metadata;
-use muster_core::validate::InvalidParam;
+use muster_core::model::validate::InvalidParam;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, Unexpected, Visitor};
 use std::fmt;

@@ -179,10 +179,10 @@ mod tests {
     use super::*;
     use muster_core::Millis;
     use muster_core::access::AccessCommand;
-    use muster_core::audit::{AuditActor, AuditEntry};
-    use muster_core::host_drain::HostDrain;
-    use muster_core::ids::ServiceKey;
-    use muster_core::instance::Instance;
+    use muster_core::access::audit::{AuditActor, AuditEntry};
+    use muster_core::base::ids::ServiceKey;
+    use muster_core::model::host_drain::HostDrain;
+    use muster_core::model::instance::Instance;
     use muster_core::persist::AuditedCommand;
 
     fn entry() -> AuditEntry {

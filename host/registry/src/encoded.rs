@@ -170,9 +170,9 @@ fn all_clusters_mask(clusters: &[ArcStr]) -> u64 {
 mod tests {
     use super::*;
     use muster_core::ServiceKey;
-    use muster_core::instance::Instance;
+    use muster_core::model::instance::Instance;
+    use muster_core::model::service::ServiceMetadata;
     use muster_core::naming::Protection;
-    use muster_core::service::ServiceMetadata;
 
     fn snapshot(clusters: usize, unhealthy: usize) -> ServiceSnapshot {
         let instance = |index: usize| {

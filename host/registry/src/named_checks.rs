@@ -1,7 +1,7 @@
 //! Validates the checks of `[health.checks]` against their plugins.
 
-use muster_core::plugin::PluginKind;
-use muster_core::service::CheckerSettings;
+use muster_core::model::service::CheckerSettings;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{PluginHost, SettingsChange, SettingsReport};

@@ -4,7 +4,7 @@
 //! clients drop a list whose `lastRefTime` is older than the one they hold.
 
 use bytes::Bytes;
-use muster_core::instance::{KEY_ID_GENERATOR, Metadata};
+use muster_core::model::instance::{KEY_ID_GENERATOR, Metadata};
 use muster_core::{Listed, Millis, ServiceKey};
 use serde::{Serialize, Serializer};
 use std::ops::Range;

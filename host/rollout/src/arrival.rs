@@ -3,8 +3,8 @@
 use crate::RolloutHandle;
 use crate::selection::named_plugins;
 use futures_util::future::join_all;
-use muster_core::plugin::PluginKind;
-use muster_core::service::NO_CHECKER;
+use muster_core::model::service::NO_CHECKER;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_settings::Settings;
 use muster_wasm::PluginHost;
 use std::time::Duration;

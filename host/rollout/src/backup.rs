@@ -189,7 +189,7 @@ mod tests {
     use super::super::package::PluginPackage;
     use super::*;
     use crate::package::VersionOrigin;
-    use muster_core::plugin::PluginKind;
+    use muster_core::verdicts::plugin::PluginKind;
     use muster_trust as trust;
 
     /// Creates a store with an active version of three chunks and a candidate whose files are missing.

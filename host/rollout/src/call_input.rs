@@ -3,7 +3,7 @@
 
 use crate::call_result::{CallResult, Subject};
 use muster_core::config::ValidatorInput;
-use muster_core::plugin::{LookupResponse, Settings, Target};
+use muster_core::verdicts::plugin::{LookupResponse, Settings, Target};
 use muster_core::{Instance, ServiceKey};
 use muster_wasm::{
     CheckCall, FilterCall, FilterSubscriber, HookCall, HookEvent, LookupCall, PluginError, PluginVersion,

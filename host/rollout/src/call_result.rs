@@ -2,9 +2,9 @@
 //! two that differ.
 
 use muster_core::config::{ConfigKey, ValidatorFinding};
-use muster_core::plugin::{FoundMember, Outcome, PluginKind, Selection, Target, Verdict};
 use muster_core::rollout::{CallEffect, Difference, VerdictSummary, fingerprint, published_facts};
-use muster_core::{Instance, ServiceKey, facts, roles};
+use muster_core::verdicts::plugin::{FoundMember, Outcome, PluginKind, Selection, Target, Verdict};
+use muster_core::{Instance, ServiceKey, verdicts::facts, verdicts::roles};
 use muster_wasm::{
     Delivery, FaultCase, FilterCall, FilterSubscriber, PluginError, PluginVersion, SimulatedDelivery,
     SubscriberReads,

@@ -9,11 +9,11 @@ use crate::trial::VersionTrial;
 use crate::version_store::signing_statement;
 use muster_core::Millis;
 use muster_core::naming::ProbedTargets;
-use muster_core::plugin::Settings;
 use muster_core::rollout::{
     Comparison, Difference, PluginDigests, Refusal, Review, Rollout, RolloutDecisions, RolloutStage,
     RolloutStats, Trial, TrialRole, VersionId, merge_differences,
 };
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::PluginVersion;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 use crate::call_input::CallInput;
 use crate::call_result::{CallResult, Origin, failure_text};
 use crate::cases::{self, Case};
-use muster_core::plugin::{Outcome, PluginKind};
 use muster_core::rollout::{Comparison, Difference, MAX_DIFFERENCES, VerdictSummary, merge_differences};
+use muster_core::verdicts::plugin::{Outcome, PluginKind};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{FaultKind, PluginError, PluginVersion, TargetFault};
 use std::collections::VecDeque;

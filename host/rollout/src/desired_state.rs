@@ -3,8 +3,8 @@
 use crate::plugins::PluginIdentity;
 use arc_swap::ArcSwap;
 use muster_core::persist::Labels;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{DesiredPlugin, FilterBinding};
+use muster_core::verdicts::plugin::PluginKind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Notify;

@@ -1,8 +1,8 @@
 //! Errors of rollout commands.
 
 use crate::plugins::PluginStoreError;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PromoteError, VersionId};
+use muster_core::verdicts::plugin::PluginKind;
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
 

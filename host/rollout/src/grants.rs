@@ -4,8 +4,8 @@
 //! The naming loop delivers the rows in log order. Nothing here blocks.
 
 use arc_swap::ArcSwap;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::ClusterGrants;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_settings as settings;
 use muster_settings::plugin_secrets::{SecretStore, parse_reference};
 use muster_wasm::{HostRule, InvalidHostRule, PluginHost};
@@ -242,7 +242,7 @@ fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
+    use muster_core::verdicts::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
     use muster_wasm::PluginHostOptions;
 
     const SETTINGS: &str = "[secrets]\nfile = \"f\"\nprobe = \"p\"\nmembers = \"of the members, and of nobody else\"\n\

@@ -7,7 +7,7 @@ use crate::plugins::PluginIdentity;
 use crate::status::RolloutView;
 use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
-use muster_core::audit::AuditActor;
+use muster_core::access::audit::AuditActor;
 use muster_raft::AuditContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! A failed plugin call changes nothing: an instance keeps its health, and the member list stays.
 //! Without this record, an operator would not notice that they are no longer updated.
 
-use muster_core::plugin_failure::{LastingFailures, PluginFailure};
+use muster_core::cluster::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::{Millis, ServiceKey};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use muster_core::plugin_failure::FailureKind;
+pub use muster_core::cluster::plugin_failure::FailureKind;
 
 /// Consecutive failures, and the time that they must span, after which a failure is lasting.
 const MIN_FAILURES: u64 = 3;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::{TryFutureExt as _, try_join_all};
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind};
 use muster_settings as settings;
 use muster_trust::{Package, PackageError, TrustError};
 use muster_wasm::{

@@ -4,10 +4,10 @@
 use crate::call_input::CallInput;
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
+use muster_core::checks::health::CheckRules;
 use muster_core::config::{ConfigKey, ValidatorInput};
-use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{LookupCall, PluginVersion};
 use std::sync::Arc;
 

@@ -10,8 +10,8 @@ use muster_api::plugins::{self as api, PluginPermissionValue, PluginVersionState
 use muster_base::clock::Clock;
 use muster_cluster::RequestKind;
 use muster_cluster::member::Member;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{RollbackReason, RolloutStage, VersionId};
+use muster_core::verdicts::plugin::PluginKind;
 use muster_trust::NotApproved;
 use muster_wasm::{ComponentInfo, PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
 use serde::{Deserialize, Serialize};

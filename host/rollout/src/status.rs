@@ -2,10 +2,10 @@
 
 use crate::history::{HistoryEvent, VersionHistory};
 use muster_core::Millis;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     Difference, RollbackReason, Rollout, RolloutDecisions, RolloutStage, RolloutStats, VersionId,
 };
+use muster_core::verdicts::plugin::PluginKind;
 use muster_wasm::{PluginInfo, PluginVersion};
 use std::sync::Arc;
 

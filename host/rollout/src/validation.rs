@@ -3,10 +3,10 @@
 use crate::call_log::KeptCall;
 use crate::plugins::PluginIdentity;
 use crate::registry::{RolloutConfigs, RolloutRegistry};
-use muster_core::health::CheckRules;
+use muster_core::checks::health::CheckRules;
+use muster_core::model::service::CheckerSettings;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::plugin::{PluginKind, Settings};
-use muster_core::service::CheckerSettings;
+use muster_core::verdicts::plugin::{PluginKind, Settings};
 use muster_settings as settings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_wasm::PluginVersion;

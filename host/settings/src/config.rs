@@ -5,9 +5,9 @@ use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
 use super::values::{ByteSize, FromSetting, words};
 use muster_base::secret::Secret;
-use muster_core::approval::{ApprovalRule, ApprovalRules};
+use muster_core::access::approval::{ApprovalRule, ApprovalRules};
+use muster_core::base::scope::Scope;
 use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, split_list};
-use muster_core::scope::Scope;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

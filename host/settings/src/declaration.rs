@@ -4,15 +4,17 @@ use super::health::{read_check, read_facts};
 use super::reader::{ReadDiagnostics, SectionReader};
 use super::tree::{self, SettingTable, SettingValue};
 use super::{SettingsError, SettingsProblems};
-use muster_core::check_binding::{ANY, BindingScope, BoundCheck, MAX_CHECK_BINDINGS};
-use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
-use muster_core::instance::{KEY_WARNING, Metadata};
-use muster_core::name_rules::NameRules;
-use muster_core::readiness::KEY_READINESS;
-use muster_core::service::{CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, MAX_CHECKER_BYTES};
-use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
+use muster_core::base::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use muster_core::checks::check_binding::{ANY, BindingScope, BoundCheck, MAX_CHECK_BINDINGS};
+use muster_core::checks::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
+use muster_core::model::instance::{KEY_WARNING, Metadata};
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::service::{
+    CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, KEY_KEEP, MAX_CHECKER_BYTES,
+};
+use muster_core::model::validate::{self, InvalidParam, MAX_WEIGHT};
+use muster_core::verdicts::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
+use muster_core::verdicts::readiness::KEY_READINESS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};

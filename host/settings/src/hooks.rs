@@ -5,7 +5,7 @@ use super::scope::{self, Patterns, ScopeKeys};
 use muster_base::secret::Secret;
 use muster_core::config::WildcardPattern;
 use muster_core::events::{EventFilter, EventKind};
-use muster_core::plugin;
+use muster_core::verdicts::plugin;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

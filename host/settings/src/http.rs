@@ -3,7 +3,7 @@
 use super::grpc::PortTls;
 use super::reader::SectionReader;
 use super::values::{ByteSize, count};
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;

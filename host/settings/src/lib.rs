@@ -117,7 +117,7 @@ pub struct Settings {
     /// `[[validator]]`.
     pub validators: std::sync::Arc<[muster_core::config::ValidatorBinding]>,
     /// The scopes of all rules above.
-    pub scopes: Vec<muster_core::scope::RuleScope>,
+    pub scopes: Vec<muster_core::base::scope::RuleScope>,
     /// `[secrets]`
     pub secrets: BTreeMap<String, SecretSource>,
     /// `[log]`

@@ -1,13 +1,13 @@
 //! Finds misspelled and misplaced `muster.*` metadata keys. Metadata is free-form, so none is refused.
 
 use crate::reader::nearest;
-use muster_core::check_timing::{FALL, INTERVAL, RISE, TIMEOUT};
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::instance::{KEY_COPY, KEY_WARNING, KEY_WARNINGS};
-use muster_core::readiness::KEY_READINESS;
-use muster_core::service::{
+use muster_core::checks::check_timing::{FALL, INTERVAL, RISE, TIMEOUT};
+use muster_core::model::instance::{KEY_COPY, KEY_WARNING, KEY_WARNINGS};
+use muster_core::model::service::{
     KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT,
 };
+use muster_core::verdicts::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
+use muster_core::verdicts::readiness::KEY_READINESS;
 
 const PREFIX: &str = "muster.";
 const SERVICE_KEYS: &[&str] = &[

@@ -3,7 +3,7 @@
 use arc_swap::ArcSwap;
 use muster_base::secret::{Secret, SecretSource, env_var};
 use muster_base::text::read_text;
-use muster_core::plugin::{Descriptor, Settings};
+use muster_core::verdicts::plugin::{Descriptor, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -312,7 +312,7 @@ fn read_secret_file(name: &str, path: &Path) -> Result<Secret, SecretError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::{SettingKind, SettingSpec};
+    use muster_core::verdicts::plugin::{SettingKind, SettingSpec};
 
     fn descriptor() -> Descriptor {
         let spec = |key: &str, kind| SettingSpec {

@@ -3,7 +3,7 @@
 use super::nacos;
 use super::tree::{InvalidSetting, SettingEntry, SettingLocation, SettingTable, SettingValue};
 use super::values::{Bounded, FromSetting};
-use muster_core::scope::{RuleScope, Scope, ScopeTarget};
+use muster_core::base::scope::{RuleScope, Scope, ScopeTarget};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -3,8 +3,8 @@
 use super::reader::SectionReader;
 use super::tree::SettingValue;
 use super::values::FromSetting;
+use muster_core::base::scope::{Names, Scope, ScopeTarget};
 use muster_core::config::canonical_namespace;
-use muster_core::scope::{Names, Scope, ScopeTarget};
 use std::collections::BTreeSet;
 
 /// The keys with which a kind of rule states its scope.
@@ -84,7 +84,7 @@ pub(super) fn parse(section: &SectionReader<'_>, key: &str, text: &str) -> Optio
 }
 
 fn can_be_id(namespace: &str) -> bool {
-    muster_core::validate::namespace(&canonical_namespace(namespace).replace('*', "x")).is_ok()
+    muster_core::model::validate::namespace(&canonical_namespace(namespace).replace('*', "x")).is_ok()
 }
 
 /// As in Nacos's searches, a blank namespace is `public`, and another blank part matches everything.
@@ -97,8 +97,8 @@ fn of_configs([namespace, group, data_id]: [Option<&str>; 3]) -> Scope {
 #[cfg(test)]
 mod tests {
     use crate::Settings;
+    use muster_core::base::scope::Scope;
     use muster_core::config::ConfigKey;
-    use muster_core::scope::Scope;
 
     fn secret_scope(text: &str) -> Option<Scope> {
         let text = format!("config.encryption = {{ keys = ['k'], match = ['{text}'] }}");

@@ -5,9 +5,9 @@ use super::reader::SectionReader;
 use super::tree::SettingValue;
 use super::values::FromSetting;
 use muster_base::secret::Secret;
-use muster_core::scope::{Names, Scope};
+use muster_core::base::scope::{Names, Scope};
+use muster_core::model::validate;
 use muster_core::sites::{MAX_SITES, SiteMapping};
-use muster_core::validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 

@@ -344,8 +344,12 @@ fn rules_and_filters_are_read_in_order() {
     assert_eq!(settings.filters[0].on_fault, Some(FilterPolicy::Last));
     assert_eq!(settings.subscribers[0].labels["cluster"], "HZ");
     let key = muster_core::ServiceKey::new("", "", "mysql-orders");
-    let (profile, origins) =
-        settings.health.rules.explain(&muster_core::switches::Switches::default(), &key, "DEFAULT", "MYSQL");
+    let (profile, origins) = settings.health.rules.explain(
+        &muster_core::model::switches::Switches::default(),
+        &key,
+        "DEFAULT",
+        "MYSQL",
+    );
     assert_eq!(profile.timeout, muster_core::Millis(2_000), "{origins:?}");
 }
 

@@ -3,7 +3,7 @@
 use crate::listing;
 use muster_base::atomic_file::{self, AtomicFile, Fsync};
 use muster_core::Millis;
-use muster_core::scope::Scope;
+use muster_core::base::scope::Scope;
 use muster_core::sites::{Listing, SiteMapping};
 use muster_settings::SiteSettings;
 use std::fs::{self, File};

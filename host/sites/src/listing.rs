@@ -1,10 +1,10 @@
 //! Decodes a listing, in memory that is bounded by its size and the limit of site instances.
 
 use muster_api::sites::{ServingInstance, ServingList, ServingService, WithdrawnAddress};
+use muster_core::base::scope::Scope;
 use muster_core::naming::ParamLimits;
-use muster_core::scope::Scope;
 use muster_core::sites::{Listing, MAX_SITE_INSTANCES, SiteMapping, SiteService, TooManySiteInstances};
-use muster_core::{Instance, ServiceKey, validate};
+use muster_core::{Instance, ServiceKey, model::validate};
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde_json::error::Category;
@@ -183,7 +183,7 @@ pub fn encode(listing: &Listing, writer: impl std::io::Write) -> serde_json::Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::scope::Names;
+    use muster_core::base::scope::Names;
     use serde_json::{Value, json};
 
     fn response(services: Value) -> Vec<u8> {

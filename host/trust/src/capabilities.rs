@@ -3,7 +3,7 @@
 //! An operator must approve an upgrade that requests more, by the digest of the package they reviewed.
 
 use muster_base::units::size_literal;
-use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
 use muster_wasm::{
     ComponentInfo, FaultPolicy, HostRule, InstanceMode, InstancePolicy, ManifestGrants, ManifestLimits,
     PluginManifest,

@@ -1,6 +1,6 @@
 //! Plugin errors: one type per operation, each naming the plugin.
 
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use std::time::Duration;
 
 /// Error starting the plugin host.

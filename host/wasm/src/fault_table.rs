@@ -11,7 +11,7 @@ use crate::runtime::plugin::LoadedPlugin;
 use crate::trace::{FaultCase, SimulatedTarget, TargetFault, TraceStep, TraceTape};
 use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{Outcome, PluginKind, Verdict};
+use muster_core::verdicts::plugin::{Outcome, PluginKind, Verdict};
 use std::time::Duration;
 
 /// Real time for one simulated probe. It waits for nothing, but the machine may be busy.

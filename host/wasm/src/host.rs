@@ -18,7 +18,7 @@ use crate::sandbox::world::LinkedWorld;
 use crate::version::PluginVersion;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,

@@ -1,7 +1,7 @@
 //! The WebAssembly plugin host: loads, sandboxes and calls plugins. The only crate that uses wasmtime.
 //!
 //! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`PluginVersion`], [`HealthCheck`]
-//! and [`PushFilter`] call it, using the types of `muster_core::plugin`. Plugins are untrusted:
+//! and [`PushFilter`] call it, using the types of `muster_core::verdicts::plugin`. Plugins are untrusted:
 //! they can access only what is granted, and their memory, CPU, time, traffic and output are limited. Any
 //! failure becomes a [`PluginError`], which says nothing about the target of the call.
 //!
@@ -63,8 +63,8 @@ pub use kinds::health_check::{CheckRun, HealthCheck};
 pub use kinds::push_filter::PushFilter;
 pub use kinds::simulated_receiver::{SimulatedDelivery, SimulatedReceiver};
 pub use muster_client::resolver::{ResolveError, resolve};
-pub use muster_core::host_rule::{HostRule, InvalidHostRule, effective_hosts};
-pub use muster_core::plugin::{
+pub use muster_core::base::host_rule::{HostRule, InvalidHostRule, effective_hosts};
+pub use muster_core::verdicts::plugin::{
     Descriptor, FoundMember, LookupResponse, Outcome, PluginKind, PluginLimitCaps, Selection, SettingError,
     Settings, Target, Verdict,
 };

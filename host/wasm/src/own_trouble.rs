@@ -1,8 +1,8 @@
 //! Trouble on the node's side that broke a step of a probe, and the rule that keeps it out of verdicts.
 
 use crate::sanitize::one_line;
-use muster_core::facts::ROLE;
-use muster_core::plugin::{Outcome, Verdict};
+use muster_core::verdicts::facts::ROLE;
+use muster_core::verdicts::plugin::{Outcome, Verdict};
 
 /// Maximum length of a message, in bytes.
 const MAX_MESSAGE_LEN: usize = 256;

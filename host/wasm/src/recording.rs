@@ -14,7 +14,7 @@ use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{FaultCase, SimulatedTarget, TargetFault, TraceStep, TraceTape};
 use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{LookupResponse, PluginKind, Selection, Settings, Verdict};
+use muster_core::verdicts::plugin::{LookupResponse, PluginKind, Selection, Settings, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
-    plugin::{LookupResponse, PluginKind, Selection, Settings, Target, Verdict},
+    verdicts::plugin::{LookupResponse, PluginKind, Selection, Settings, Target, Verdict},
 };
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc, time::Duration};

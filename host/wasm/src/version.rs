@@ -13,7 +13,9 @@ use crate::runtime::registry::{self, HostInner, PluginInfo};
 use crate::runtime::validation;
 use futures_util::future::BoxFuture;
 use muster_core::config::{ValidatorFinding, ValidatorInput};
-use muster_core::plugin::{Descriptor, LookupResponse, PluginKind, Selection, SettingError, Settings};
+use muster_core::verdicts::plugin::{
+    Descriptor, LookupResponse, PluginKind, Selection, SettingError, Settings,
+};
 use std::sync::Arc;
 
 type SelectResult = Result<(Selection, SubscriberReads), PluginError>;

@@ -3,8 +3,8 @@
 use super::Call;
 use crate::audit_object;
 use muster_api::access::{self as api, AUDIT_KINDS, AuditChange, AuditField, ListAuditEntries};
+use muster_core::access::audit::{AuditEntry, AuditLogKind, FieldChange, ResourceChange};
 use muster_core::access::is_actor;
-use muster_core::audit::{AuditEntry, AuditLogKind, FieldChange, ResourceChange};
 use muster_protocols::http::ApiError;
 
 /// Maximum number of entries in one response, and in one read from the store.

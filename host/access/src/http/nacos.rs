@@ -16,8 +16,8 @@ use muster_api::access::{
 };
 use muster_api::common::{ErrorBody, Page};
 use muster_api::reasons::ErrorReason;
+use muster_core::access::audit::AuditActor;
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
-use muster_core::audit::AuditActor;
 use muster_core::config::WildcardPattern;
 use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, AccessDenied};
 use muster_protocols::async_handler;

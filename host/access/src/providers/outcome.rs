@@ -3,7 +3,7 @@
 use muster_api::access::ProviderTestStep;
 use muster_base::escape;
 use muster_core::access::Provider;
-use muster_core::text::truncate_chars;
+use muster_core::base::text::truncate_chars;
 use ring::digest::{SHA256, digest};
 
 /// Maximum length of a text from a provider that a message quotes.

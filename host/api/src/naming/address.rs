@@ -3,7 +3,7 @@
 use super::{InstanceState, ReadConsistency};
 use crate::common::is_default;
 use muster_core::ServiceKey;
-use muster_core::host_drain::HostDrain;
+use muster_core::model::host_drain::HostDrain;
 use muster_core::naming::UnfitReplacements;
 
 types! {

@@ -2,8 +2,8 @@
 
 use super::HealthChecker;
 use crate::common::is_default;
-use muster_core::check_binding::{BindingScope, BoundCheck};
-use muster_core::check_timing;
+use muster_core::checks::check_binding::{BindingScope, BoundCheck};
+use muster_core::checks::check_timing;
 
 /// The default and maximum duration of a comparison, in milliseconds. It is below the timeout of a request.
 pub const MAX_COMPARISON_MILLIS: u64 = 20_000;

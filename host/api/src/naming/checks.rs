@@ -3,7 +3,7 @@
 use super::{InstanceParams, Pairs};
 use crate::common::ServiceParams;
 use crate::plugins::PluginSetting;
-use muster_core::named_check;
+use muster_core::checks::named_check;
 use serde_json::{Map, Value};
 
 types! {

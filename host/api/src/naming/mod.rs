@@ -10,7 +10,7 @@ mod services;
 mod state;
 mod validation;
 
-pub use muster_core::host_drain::HostDrain;
+pub use muster_core::model::host_drain::HostDrain;
 pub use muster_core::naming::{InstanceOrigin, OriginKind};
 pub use {
     address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*,
@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 pub type Pairs = BTreeMap<String, String>;
 
 /// Converts the compact metadata of `muster-core`.
-pub fn pairs(metadata: &muster_core::instance::Metadata) -> Pairs {
+pub fn pairs(metadata: &muster_core::model::instance::Metadata) -> Pairs {
     metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

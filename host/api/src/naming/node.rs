@@ -1,6 +1,6 @@
 //! The naming switches and statistics of a node.
 
-use muster_core::switches::Switches;
+use muster_core::model::switches::Switches;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use super::{HealthChecker, NacosInstance, Pairs};
 use crate::common::{MissingMember, Page, ServiceParams};
-use muster_core::service::Selector;
+use muster_core::model::service::Selector;
 use std::collections::BTreeMap;
 
 types! {

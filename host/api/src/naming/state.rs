@@ -2,11 +2,11 @@
 
 use super::{EffectiveCheck, InstanceOrigin, Pairs, ServiceSelector, pairs};
 use crate::common::{MissingMember, ServiceParams, is_default};
-use muster_core::check_state::CheckState;
-use muster_core::concern::{Concern, ConcernKind};
-use muster_core::instance::Instance;
-use muster_core::listed::{Health, Listed};
+use muster_core::model::instance::Instance;
+use muster_core::model::listed::{Health, Listed};
 use muster_core::naming::{OverriddenInstance, PrimaryStatus, ServiceSnapshot};
+use muster_core::verdicts::check_state::CheckState;
+use muster_core::verdicts::concern::{Concern, ConcernKind};
 
 types! {
     /// Get a service with its checks and all instances.

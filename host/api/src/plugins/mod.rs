@@ -14,7 +14,7 @@ pub use versions::*;
 
 use crate::Input;
 use crate::common::Verbatim;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 
 /// The media type of a component.
 pub const COMPONENT_MEDIA_TYPE: &str = "application/wasm";

@@ -1,7 +1,7 @@
 //! Plugins and their versions.
 
 use super::{PluginHistoryEntry, PluginRollback, Rollout};
-use muster_core::plugin::{Outcome, PluginKind, SettingKind, SettingSpec};
+use muster_core::verdicts::plugin::{Outcome, PluginKind, SettingKind, SettingSpec};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;

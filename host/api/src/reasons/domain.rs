@@ -1,13 +1,13 @@
 //! The reasons of the errors of `core`.
 
 use super::{ErrorReason, HasReason};
-use muster_core::approval::ApprovalDenied;
-use muster_core::check_timing::InvalidTiming;
+use muster_core::access::approval::ApprovalDenied;
+use muster_core::checks::check_timing::InvalidTiming;
 use muster_core::cluster::write_failure::ProposeErrorKind;
 use muster_core::config::{InvalidConfig, MAX_TAGS, QuotaExceeded};
+use muster_core::model::service::SelectorError;
+use muster_core::model::validate::{InvalidInstance, InvalidParam};
 use muster_core::naming::{DeleteServiceError, RegisterError};
-use muster_core::service::SelectorError;
-use muster_core::validate::{InvalidInstance, InvalidParam};
 
 impl HasReason for ProposeErrorKind {
     fn reason(&self) -> Option<ErrorReason> {

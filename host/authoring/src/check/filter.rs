@@ -4,7 +4,7 @@ use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
 use crate::Failure;
 use crate::call::{LoadedPlugin, filter_call};
 use crate::list::CandidateList;
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{LiveCall, TestCallReport, TraceEnd};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, simulated, skip_unless};
 use crate::call::{LoadedPlugin, synthetic_target};
 use crate::{Failure, load_one};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{CallTrace, CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
 use std::sync::Arc;

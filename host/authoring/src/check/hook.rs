@@ -5,7 +5,7 @@ use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, health};
 use crate::call::LoadedPlugin;
 use crate::{Failure, events};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{HookCall, HookEvent, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
 use crate::Failure;
 use crate::call::{LoadedPlugin, this_node};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{LiveCall, LookupCall, LookupFiles, TestCallReport, TraceEnd};
 use std::net::SocketAddr;
 use std::path::PathBuf;

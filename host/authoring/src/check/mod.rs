@@ -18,7 +18,7 @@ use super::{Failure, events};
 use muster_command::arguments::PluginSettingsArgs;
 use muster_command::output::OutputArgs;
 use muster_command::{exit, runtime};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use report::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use std::path::{Path, PathBuf};
 

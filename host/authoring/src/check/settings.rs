@@ -2,7 +2,7 @@
 
 use super::{CheckOutcome, ConformanceReport, skip_unless};
 use crate::call::LoadedPlugin;
-use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
+use muster_core::verdicts::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 
 /// A unique secret value for detecting leaks.
 pub(crate) const SECRET_MARKER: &str = "muster-check-5e7c1a94d2";

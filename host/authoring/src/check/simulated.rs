@@ -4,7 +4,7 @@ use super::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use crate::call::LoadedPlugin;
 use crate::run::read_passing;
 use crate::{Failure, causes, faults};
-use muster_core::plugin::Outcome;
+use muster_core::verdicts::plugin::Outcome;
 use muster_wasm::{CallTrace, CheckCall, FaultVerdict, TargetFault, call_from_trace};
 use std::path::{Path, PathBuf};
 

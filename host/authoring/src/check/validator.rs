@@ -5,7 +5,7 @@ use crate::Failure;
 use crate::call::LoadedPlugin;
 use muster_command::eprint_line;
 use muster_core::config::{ConfigKey, ConfigType, ValidatorFinding, ValidatorInput};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_wasm::{FaultKind, PluginError};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl SampleArgs {
         let name =
             self.content.as_deref().and_then(|path| path.file_name()?.to_str()).unwrap_or("app.properties");
         Ok(ValidatorInput {
-            key: ConfigKey::new("public", muster_core::ids::DEFAULT_GROUP, name),
+            key: ConfigKey::new("public", muster_core::base::ids::DEFAULT_GROUP, name),
             format: ConfigType::from_extension(name).unwrap_or_default(),
             content: read(&self.content)?.unwrap_or_else(|| "server.port=8080\ndb.pool-size=20\n".into()),
             previous: read(&self.previous)?,

@@ -4,8 +4,8 @@ use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::namespaces::Namespace;
 use muster_command::namespaces::{self, describe_missing};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 
 /// Returns the one namespace that `resource` names, with the text before and after it.
 fn split(resource: &str) -> Option<[&str; 3]> {

@@ -4,7 +4,7 @@ use super::ScopeArgs;
 use crate::Failure;
 use crate::output::OutputArgs;
 use muster_api::namespaces::{CapacityScope, GetCapacity, SetCapacity};
-use muster_core::ids::PUBLIC;
+use muster_core::base::ids::PUBLIC;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct QuotaArgs {

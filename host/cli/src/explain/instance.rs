@@ -8,7 +8,7 @@ use muster_api::explain::{
     CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ListStepKind, ProbeState,
     ProtectionState, ThresholdComparison,
 };
-use muster_core::check_state::{CheckState, NO_VERDICT_TIMEOUT};
+use muster_core::verdicts::check_state::{CheckState, NO_VERDICT_TIMEOUT};
 
 /// The parameters that are durations.
 const TIMES: [&str; 6] =

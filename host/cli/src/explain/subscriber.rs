@@ -11,7 +11,7 @@ use muster_api::explain::{
 use muster_api::views::{ListServiceSummaries, PushDelivery};
 use muster_command::service_client::ServiceClient;
 use muster_command::warn;
-use muster_core::check_state::CheckState;
+use muster_core::verdicts::check_state::CheckState;
 
 pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &ListExplanation) -> String {
     let mut rows = vec![

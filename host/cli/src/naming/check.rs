@@ -16,8 +16,8 @@ use muster_api::naming::{
     BindCheck, CheckBinding, CheckDefinition, CompareCheckBinding, HealthChecker, PlannedChecks, UnbindCheck,
     UndoCheckBinding,
 };
-use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
-use muster_core::ids::PUBLIC;
+use muster_core::base::ids::PUBLIC;
+use muster_core::checks::check_binding::{ANY, BindingScope, InstanceKinds};
 use serde_json::json;
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use muster_api::naming::{CheckBinding, CheckSourceKind, ListCheckBindings};
 use muster_api::views::{ListServiceSummaries, ServiceCheck};
 use muster_base::shell;
 use muster_command::namespaces;
-use muster_core::check_binding::{ANY, BindingScope};
+use muster_core::checks::check_binding::{ANY, BindingScope};
 use serde_json::json;
 
 const HEADER: [&str; 5] = ["SCOPE", "CHECK", "SETTINGS", "OPTIONS", "SOURCE"];

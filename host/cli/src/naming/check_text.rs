@@ -7,11 +7,11 @@ use muster_api::naming::{
     CheckBinding, CheckDefinition, CheckSourceKind, EffectiveCheck, HealthChecker, Pairs,
 };
 use muster_base::shell;
-use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
-use muster_core::check_timing;
-use muster_core::ids::DEFAULT_CLUSTER;
-use muster_core::readiness::{KEY_READINESS, Readiness};
-use muster_core::service::KEY_HIDE_FAILING;
+use muster_core::base::ids::DEFAULT_CLUSTER;
+use muster_core::checks::check_binding::{ANY, BindingScope, InstanceKinds};
+use muster_core::checks::check_timing;
+use muster_core::model::service::KEY_HIDE_FAILING;
+use muster_core::verdicts::readiness::{KEY_READINESS, Readiness};
 use serde_json::Value;
 
 /// Formats the settings of a checker as `a=1 b=2`.

@@ -5,7 +5,7 @@ use crate::node_api::NodeClient;
 use crate::output::{count, or_dash, rows};
 use crate::warn;
 use muster_api::naming::{BindingComparison, CompareCheckBinding, ComparedService, PlannedChecks};
-use muster_core::check_binding::{ANY, BindingScope, InstanceKinds};
+use muster_core::checks::check_binding::{ANY, BindingScope, InstanceKinds};
 use std::collections::BTreeMap;
 
 /// Warns of likely mistakes, and if the comparison says nothing about some instances. Returns whether that

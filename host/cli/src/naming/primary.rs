@@ -9,7 +9,7 @@ use muster_base::escape;
 use muster_command::service_client::ServiceClient;
 use muster_core::naming::{PrimaryStatus, RivalServer, ServerAddress, ServerStatus};
 use muster_core::primary::Standing;
-use muster_core::roles::Role;
+use muster_core::verdicts::roles::Role;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

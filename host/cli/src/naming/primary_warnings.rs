@@ -3,8 +3,8 @@
 use crate::warn;
 use muster_api::naming::{EffectiveCheck, ServiceContents};
 use muster_command::service_client::ServiceClient;
-use muster_core::facts::KEY_SINGLE_PRIMARY;
-use muster_core::service::{FOLLOW_REPLICATION, NO_CHECKER, SETTING_REPLICATION};
+use muster_core::model::service::{FOLLOW_REPLICATION, NO_CHECKER, SETTING_REPLICATION};
+use muster_core::verdicts::facts::KEY_SINGLE_PRIMARY;
 
 fn declaration(state: &ServiceContents) -> Option<&str> {
     state.metadata.get(KEY_SINGLE_PRIMARY).map(String::as_str)

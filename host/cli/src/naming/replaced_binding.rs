@@ -4,7 +4,7 @@ use super::check_text::dropped_options;
 use crate::node_api::NodeClient;
 use crate::{Failure, warn};
 use muster_api::naming::{CheckDefinition, ListCheckBindings};
-use muster_core::check_binding::BindingScope;
+use muster_core::checks::check_binding::BindingScope;
 
 /// Gives `check` the stored protection threshold unless it has one, and warns of the options that it drops.
 /// A threshold of 0 removes the stored one.

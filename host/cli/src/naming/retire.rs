@@ -7,8 +7,8 @@ use muster_api::naming::ServiceContents;
 use muster_api::overview::ListIncidents;
 use muster_api::views::{GetServiceDetail, ServiceSummary};
 use muster_command::service_client::{Request, ServiceClient};
-use muster_core::retirement::CLOCK_MARGIN;
-use muster_core::service::{KEY_EMPTY_BY, KEY_KEEP, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT};
+use muster_core::model::retirement::CLOCK_MARGIN;
+use muster_core::model::service::{KEY_EMPTY_BY, KEY_KEEP, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT};
 
 /// Milliseconds in which the remaining instances of a retired service may stop.
 const STOP_TIME: u64 = 600_000;

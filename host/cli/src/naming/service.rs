@@ -13,8 +13,8 @@ use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_api::reasons::ErrorReason;
 use muster_command::arguments::pair;
 use muster_command::service_client::Request;
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::service::NO_CHECKER;
+use muster_core::model::service::NO_CHECKER;
+use muster_core::verdicts::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_settings::MetadataOwner;
 use serde_json::json;
 

@@ -12,10 +12,10 @@ use crate::scope::ServiceArgs;
 use crate::{Failure, print_line, warn};
 use muster_api::naming::{CheckSourceKind, EffectiveCheck, ServiceContents};
 use muster_command::service_client::{Request, ServiceClient, with_replication, with_stored_metadata};
-use muster_core::check_timing;
-use muster_core::ids::DEFAULT_CLUSTER;
-use muster_core::readiness::KEY_READINESS;
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
+use muster_core::base::ids::DEFAULT_CLUSTER;
+use muster_core::checks::check_timing;
+use muster_core::model::service::{CheckerSettings, ClusterSettings, KEY_KEEP};
+use muster_core::verdicts::readiness::KEY_READINESS;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

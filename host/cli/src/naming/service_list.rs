@@ -5,11 +5,11 @@ use crate::output::{OutputArgs, or_dash};
 use crate::scope::ScopeArgs;
 use muster_api::naming::{ListNacosServices, ListedNacosService, NacosServiceSummary};
 use muster_api::views::{ListServiceSummaries, ServiceSummary};
-use muster_core::concern::ConcernKind;
+use muster_core::base::ids::ServiceKey;
 use muster_core::config::WildcardPattern;
-use muster_core::ids::ServiceKey;
 use muster_core::naming::ServiceState;
-use muster_core::site_views::CallDestination;
+use muster_core::verdicts::concern::ConcernKind;
+use muster_core::views::sites::CallDestination;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The flags that set the interval, timeout and thresholds of a check.
 
 use crate::arguments::deadline;
-use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
+use muster_core::checks::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TimingArgs {

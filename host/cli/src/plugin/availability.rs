@@ -6,7 +6,7 @@ use muster_api::plugins::{
     ListPluginVersions, MemberPlugins, PluginVersionList, PluginVersionState as State, PluginVersions,
 };
 use muster_command::warn;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -9,8 +9,8 @@ use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
 };
 use muster_command::namespaces;
-use muster_core::check_binding::ANY;
-use muster_core::ids::PUBLIC;
+use muster_core::base::ids::PUBLIC;
+use muster_core::checks::check_binding::ANY;
 use serde_json::json;
 use std::time::Duration;
 

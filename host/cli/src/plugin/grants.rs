@@ -8,7 +8,7 @@ use muster_api::plugins::{
     GrantPluginAccess, ListPluginGrants, PluginAccess, PluginGrantParams, PluginGrants, PluginLimits,
     RevokePluginAccess,
 };
-use muster_core::host_rule::{HostRule, effective_hosts};
+use muster_core::base::host_rule::{HostRule, effective_hosts};
 use std::fmt::Write;
 
 #[derive(Debug, clap::Args)]

@@ -5,7 +5,7 @@ use super::super::{Failure, exit, print_line, runtime};
 use super::DataDirArgs;
 use muster_api::members::{GetStatus, StatusReport, StatusResponse};
 use muster_cluster::raft_address;
-use muster_core::plugin::FoundMember;
+use muster_core::verdicts::plugin::FoundMember;
 use muster_lookup::{MEMBER_LIST_FILE, MemberListCache};
 use muster_raft::offline;
 use muster_settings::declaration::parse_address;

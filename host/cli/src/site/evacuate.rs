@@ -10,8 +10,8 @@ use muster_api::sites::{
 };
 use muster_base::{escape, shell};
 use muster_command::namespaces;
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 use muster_core::sites::EvacuationScope;
 
 #[derive(Debug, clap::Args)]

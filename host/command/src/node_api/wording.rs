@@ -2,7 +2,7 @@
 
 use muster_api::common::{FORCE_FIELD_HINT, FORCE_PARAMETER_HINT};
 use muster_api::reasons::ErrorReason;
-use muster_core::validate::MAX_WEIGHT;
+use muster_core::model::validate::MAX_WEIGHT;
 
 /// Returns the text for an error with the node's `message`.
 pub(super) fn reword(reason: Option<&ErrorReason>, message: &str) -> String {

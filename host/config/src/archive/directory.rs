@@ -8,7 +8,7 @@ use super::read::{item, parse};
 use super::{ArchiveItem, LEGACY_METADATA, METADATA, names};
 use crate::encoding::decode;
 use muster_core::config::{ConfigType, MAX_CONTENT_LEN, check};
-use muster_core::name_rules::NameRules;
+use muster_core::model::name_rules::NameRules;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;

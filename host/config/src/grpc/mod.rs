@@ -17,8 +17,8 @@ use listener::ConnectionListener;
 use muster_base::clock::Clock;
 use muster_core::access::ResourceKind;
 use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, parse_tags};
-use muster_core::name_rules::NameRules;
-use muster_core::validate;
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::validate;
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, GrpcRouteTable,
     HandlerError, Payload, ResourceUse, UsedResource, codes,

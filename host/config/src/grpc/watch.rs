@@ -11,7 +11,7 @@ use muster_base::clock::Clock;
 use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::config::ConfigKey;
-use muster_core::fuzzy::FuzzyPattern;
+use muster_core::model::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::fuzzy::{SyncMessage, WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
     Connection, EmptyBody, EncodedMessage, GrpcContext, GrpcResult, HandlerError, ServerRequest,

@@ -11,8 +11,8 @@ use muster_api::configs::{
 };
 use muster_core::access::Action;
 use muster_core::config::{ConfigKey, ConfigOp, GrayRule, PublishMetadata, parse_tags};
-use muster_core::name_rules::NameRules;
-use muster_core::validate;
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::validate;
 use muster_protocols::access::AccessDenied;
 use muster_protocols::http::{ApiError, HttpRoutes, V3};
 use muster_protocols::route;

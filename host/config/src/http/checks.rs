@@ -8,7 +8,7 @@ use muster_api::configs::{
     CheckConfig, CheckStoredConfigs, ConfigCheck, ConfigName, MAX_STORED_CHECKS, StoredConfigCheck,
 };
 use muster_core::config::{ConfigKey, ConfigType, PublishMetadata};
-use muster_core::name_rules::NameRules;
+use muster_core::model::name_rules::NameRules;
 use muster_protocols::http::{ApiError, HttpRoutes, V3};
 use muster_protocols::route;
 use std::time::Duration;

@@ -15,8 +15,8 @@ use muster_core::config::{
     BETA, ConfigKey, ConfigOp, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace,
     parse_tags,
 };
-use muster_core::name_rules::NameRules;
-use muster_core::validate;
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::header_text;

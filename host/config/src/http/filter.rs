@@ -3,7 +3,7 @@
 use super::search::check_term;
 use muster_api::configs::ConfigFilterParams;
 use muster_core::config::{ConfigKey, ConfigType, ConfigVersion, WildcardPattern, canonical_namespace};
-use muster_core::validate;
+use muster_core::model::validate;
 use muster_protocols::http::error::ApiError;
 
 /// Maximum number of words in a search, each of which is looked for in every configuration.

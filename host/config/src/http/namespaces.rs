@@ -13,9 +13,9 @@ use muster_api::namespaces::{
 };
 use muster_api::reasons::ErrorReason;
 use muster_core::access::{ResourceKind, ResourceRef};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::{Namespace, NamespaceOp, canonical_namespace};
-use muster_core::ids::PUBLIC;
-use muster_core::validate;
+use muster_core::model::validate;
 use muster_protocols::async_handler;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, ErrorFormat};

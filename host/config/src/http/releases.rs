@@ -12,7 +12,7 @@ use muster_api::configs::{
     ProposeConfig, ProposedRelease, ReleaseDetail, ReleaseEdit, ReleaseOutcome, ReleaseState,
 };
 use muster_core::access::Action;
-use muster_core::approval::ApprovalKind;
+use muster_core::access::approval::ApprovalKind;
 use muster_core::config::{
     ConfigKey, ConfigOp, Md5, ProposalOutcome, ProposedChange, ProposedEdit, PublishMetadata,
     canonical_namespace,

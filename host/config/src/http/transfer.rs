@@ -11,7 +11,7 @@ use muster_api::configs::{ImportReport, ImportedConfig, ImportedEntry};
 use muster_api::reasons::{ErrorReason, HasReason};
 use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{ConfigKey, ConfigSearch, WildcardPattern, canonical_namespace};
-use muster_core::validate;
+use muster_core::model::validate;
 use muster_protocols::access::AccessDenied;
 use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::error::ApiError;

@@ -3,8 +3,8 @@
 use super::search_result::ConfigList;
 use muster_api::common::Page;
 use muster_api::configs::{ConfigBasicInfo, ConfigDetailInfo};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::{Config, ConfigKey, ConfigVersion, GrayRule};
-use muster_core::ids::PUBLIC;
 use muster_protocols::http::PageRequest;
 use serde::Serialize;
 

@@ -18,7 +18,7 @@ fn name() -> ConfigKey {
 }
 
 fn use_keys(configs: &ConfigService, keys: &[u8], has_rule: bool) {
-    let rules = has_rule.then(muster_core::scope::Scope::cipher_names).into_iter().collect();
+    let rules = has_rule.then(muster_core::base::scope::Scope::cipher_names).into_iter().collect();
     configs.index().set_keyring(Keyring { keys: keys.iter().copied().map(key).collect(), rules });
 }
 

@@ -1,6 +1,6 @@
 //! TOML by its standard. Placeholders (`${…}`, `@…@`) may stand for keys and values.
 
-use muster_core::text::truncate_chars;
+use muster_core::base::text::truncate_chars;
 use muster_spring::{ParseResult, fail};
 use std::borrow::Cow;
 use std::iter::{once, successors};

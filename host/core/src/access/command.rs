@@ -1,7 +1,7 @@
 //! Commands that change users, roles and API keys.
 
 use super::{ApiKey, AuthPolicy, Permission, RedactedString, User};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// A deterministic change to users, roles or API keys.

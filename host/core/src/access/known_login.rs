@@ -1,7 +1,7 @@
 //! Who has logged in at a provider, and which of those logins a name refers to.
 
 use super::provider::{Provider, without_domain};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! Tracks the clients that are locked out, or would be if logins were required.
 
 use super::{Action, ResourceKind, ResourceRef};
-use crate::text::truncate_chars;
-use crate::time::Millis;
+use crate::base::text::truncate_chars;
+use crate::base::time::Millis;
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 

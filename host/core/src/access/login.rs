@@ -1,7 +1,7 @@
 //! The login behind a request, kept by subscriptions that outlive the request.
 
 use super::Identity;
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

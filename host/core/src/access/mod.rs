@@ -1,6 +1,8 @@
 //! Authorization. Every route and gRPC request must declare the access it requires, so none can be added
 //! unprotected by accident. Handlers then check the specific service or configuration.
 
+pub mod approval;
+pub mod audit;
 mod command;
 mod known_login;
 mod lockout;

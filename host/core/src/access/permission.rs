@@ -216,8 +216,8 @@ impl PermissionSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::ids::{PUBLIC, ServiceKey};
     use crate::config::ConfigKey;
-    use crate::ids::{PUBLIC, ServiceKey};
 
     fn permission_set(permissions: &[(&str, &str)]) -> PermissionSet {
         let permissions: Vec<_> =

@@ -3,7 +3,7 @@
 //! Each kind of name has its own prefix, and the names of local users contain no colon. So no name at a
 //! provider can be taken for a local user, an API key, a group, or a person at the other provider.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a person's name. With its prefix it fits the author of a configuration.

@@ -1,7 +1,7 @@
 //! Stored records of users, roles and API keys.
 
 use super::Permission;
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

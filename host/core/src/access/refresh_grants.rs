@@ -3,7 +3,7 @@
 //! Each person has one grant: the refresh token of their latest login. Only the leader redeems it, because a
 //! provider may replace the token at each use, and revoke it if an older one is used again.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,8 +7,8 @@
 
 use super::ResourceKind;
 use super::resource_ref::{CONFIG, NAMING, ResourceRef};
+use crate::base::ids::PUBLIC;
 use crate::config::WildcardPattern;
-use crate::ids::PUBLIC;
 
 /// The resources that a permission applies to.
 #[derive(Clone, Debug)]

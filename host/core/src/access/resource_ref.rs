@@ -1,8 +1,8 @@
 //! Identifies the resource that a request accesses.
 
 use super::ResourceKind;
+use crate::base::ids::ServiceKey;
 use crate::config::{ConfigKey, canonical_namespace};
-use crate::ids::ServiceKey;
 use std::fmt;
 
 pub(super) const NAMING: &str = "naming";

@@ -4,7 +4,7 @@
 //! The offset of a correct clock is constant, so a reading stays valid until that clock is set.
 
 use super::owner::NodeId;
-use crate::time::Millis;
+use crate::base::time::Millis;
 use std::collections::BTreeMap;
 
 /// Clocks that differ by no more than this agree. A larger change of the date is a jump.

@@ -3,7 +3,7 @@
 //! The member cannot tell a partition from the loss of the others, but an SDK finds the majority if there is
 //! one. A client that returns is asked again, less and less often, so a sole survivor disturbs few.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// The time without connections to a majority before the first client is asked. A restart takes less.
 const PATIENCE: Millis = Millis::from_secs(15);

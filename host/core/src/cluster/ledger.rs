@@ -3,7 +3,7 @@
 use super::owner::{NodeId, mix};
 use super::record::{PublicationKey, RemovalReason};
 use super::version::Version;
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -201,7 +201,7 @@ fn bucket(hash: u64) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClientId, ServiceKey};
+    use crate::base::ids::{ClientId, ServiceKey};
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! The member list, member states and the schedule of liveness reports.
 
 use super::owner::{MemberView, NodeId};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

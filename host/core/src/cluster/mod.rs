@@ -21,10 +21,12 @@ pub mod merge;
 pub mod message;
 pub mod outbox;
 pub mod owner;
+pub mod plugin_failure;
 pub mod quorum;
 pub mod rebalance;
 pub mod record;
 pub mod sole_voter;
+pub mod unchecked;
 pub mod version;
 pub mod write_failure;
 

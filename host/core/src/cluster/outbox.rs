@@ -8,8 +8,8 @@
 
 use super::message::MAX_RECORDS;
 use super::record::PublicationKey;
-use crate::hash::HashSet;
-use crate::time::Millis;
+use crate::base::hash::HashSet;
+use crate::base::time::Millis;
 use std::collections::VecDeque;
 
 /// Delay before an unacknowledged sync is retried. Source: Nacos
@@ -129,7 +129,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClientId, ServiceKey};
+    use crate::base::ids::{ClientId, ServiceKey};
 
     fn key(port: u16) -> PublicationKey {
         PublicationKey::new(&ClientId::address("10.0.0.5", port, true), &ServiceKey::new("", "", "orders"))

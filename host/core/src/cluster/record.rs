@@ -2,9 +2,9 @@
 
 use super::owner::{hash, mix};
 use super::version::Version;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::time::Millis;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::date::TOLERANCE;
 use super::owner::{NodeId, mix};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Low bits of a stamp that hold the counter. They allow 1,024 writes per millisecond before stamps run ahead

@@ -1,8 +1,8 @@
 //! Tracks which content a client has, and since when it is stale.
 
 use super::{Config, ConfigReader, Md5};
-use crate::text::truncate_chars;
-use crate::time::Millis;
+use crate::base::text::truncate_chars;
+use crate::base::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use super::{
     ConfigKey, EditTerms, GrayRule, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata,
 };
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// An operation on a configuration, with its context.

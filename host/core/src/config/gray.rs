@@ -146,7 +146,7 @@ pub struct ConfigReader<'a> {
 pub(super) mod tests {
     use super::super::{Config, ConfigType, ConfigVersion, GrayVersion, Md5};
     use super::*;
-    use crate::time::Millis;
+    use crate::base::time::Millis;
 
     pub(in crate::config) fn version(byte: u8) -> ConfigVersion {
         ConfigVersion {

@@ -1,7 +1,7 @@
 //! Configuration keys.
 
-use crate::ids::{PUBLIC, trimmed};
-use crate::scope::Scope;
+use crate::base::ids::{PUBLIC, trimmed};
+use crate::base::scope::Scope;
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;

@@ -21,7 +21,7 @@ mod terms;
 mod validator;
 mod visible;
 
-pub use crate::wildcard::WildcardPattern;
+pub use crate::base::wildcard::WildcardPattern;
 pub use client_version::{ClientVersion, ClientVersionStatus};
 pub use command::{ConfigEdit, ConfigImport, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};

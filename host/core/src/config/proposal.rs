@@ -7,7 +7,7 @@
 //! Slots are written only while such a member votes. Readers see both forms as a [`ProposedChange`].
 
 use super::{ConfigKey, ConfigOp, ConfigVersion, GrayRule, Md5, PublishMetadata, Seal};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of edits that are applied atomically.

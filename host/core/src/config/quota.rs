@@ -4,7 +4,7 @@
 //! enforces them only with `isCapacityLimitCheck`. Muster enforces a quota as soon as it is set.
 
 use super::ConfigKey;
-use crate::ids::PUBLIC;
+use crate::base::ids::PUBLIC;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Stored records of configurations, their history, and namespaces.
 
 use super::{ConfigKey, GrayRule, MAX_TAGS};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;

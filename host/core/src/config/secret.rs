@@ -4,7 +4,7 @@
 //! Commands are therefore applied, and data is verified and restored, without a key.
 
 use super::{Config, ConfigVersion};
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
 
 /// Maximum size of the plain text of a secret.
 pub const MAX_SECRET_BYTES: usize = 1 << 20;

@@ -1,7 +1,7 @@
 //! Rules for checking the syntax of content before it is published.
 
 use super::ConfigKey;
-use crate::scope::Scope;
+use crate::base::scope::Scope;
 
 /// The policy for content with a syntax error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn first_matching_rule_wins() {
         let rule = |data_id: &str, check| SyntaxRule {
-            scope: Scope { data_id: crate::scope::Names::patterns([data_id]), ..Scope::default() },
+            scope: Scope { data_id: crate::base::scope::Names::patterns([data_id]), ..Scope::default() },
             check,
         };
         let rules = SyntaxRules {

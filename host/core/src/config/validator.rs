@@ -1,8 +1,8 @@
 //! Bindings of validator plugins, and the input and output of their calls.
 
 use super::{ConfigKey, ConfigType, WildcardPattern};
-use crate::plugin::Settings;
-use crate::scope::Scope;
+use crate::base::scope::Scope;
+use crate::verdicts::plugin::Settings;
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ mod tests {
         let key = ConfigKey::new("prod", "G", "a.yaml");
         let schema = rules.resolve(&key);
         assert_eq!(schema, ConfigKey::new("prod", "SCHEMAS", "G.a.yaml.json"));
-        let scope = Scope { namespace: crate::scope::Names::patterns(["prod"]), ..Scope::default() };
+        let scope = Scope { namespace: crate::base::scope::Names::patterns(["prod"]), ..Scope::default() };
         let binding = ValidatorBinding { scope, rules: Some(rules), ..ValidatorBinding::default() };
         let roles = |key: &ConfigKey| (binding.covers(key), binding.has_rules_in(key));
         assert_eq!([roles(&key), roles(&schema)], [(true, false), (false, true)]);

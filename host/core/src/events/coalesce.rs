@@ -2,7 +2,7 @@
 
 use super::event::Event;
 use super::kind::EventKind;
-use crate::hash::HashMap;
+use crate::base::hash::HashMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use std::collections::hash_map::Entry;

@@ -2,9 +2,9 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
+use crate::base::time::Millis;
 use crate::cluster::owner::hash;
 use crate::config::{Config, ConfigKey, ConfigVersion};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the versions by gray name, which is `None` for the formal one.

@@ -4,11 +4,11 @@ use super::event::{Event, InstanceEvent, PluginEvent, ProposalLocation, ReleaseN
 use super::kind::EventKind;
 use super::reasons::Reason;
 use super::track::Counts;
+use crate::base::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
+use crate::base::time::Millis;
 use crate::config::{ConfigKey, Md5};
-use crate::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
-use crate::instance::{Cause, Instance};
-use crate::plugin::PluginKind;
-use crate::time::Millis;
+use crate::model::instance::{Cause, Instance};
+use crate::verdicts::plugin::PluginKind;
 use std::sync::Arc;
 
 const NAME: &str = "example";

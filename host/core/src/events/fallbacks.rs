@@ -5,10 +5,10 @@ use super::history::HealthHistory;
 use super::kind::EventKind;
 use super::reasons::Reason;
 use super::track::Counts;
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
 use crate::naming::{HealthCounts, ServiceSnapshot};
-use crate::site_views::{CallDestination, DestinationReason};
-use crate::time::Millis;
+use crate::views::sites::{CallDestination, DestinationReason};
 
 #[derive(Debug)]
 struct Fallback {

@@ -2,8 +2,8 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
-use crate::facts::FACT_PREFIX;
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
+use crate::verdicts::facts::FACT_PREFIX;
 use std::collections::BTreeSet;
 
 /// Criteria that must all match. Each part of the scope applies only to events that have it.

@@ -1,10 +1,10 @@
 //! One instance that is unhealthy or lost.
 
 use super::reasons::Reason;
-use crate::ids::ServiceKey;
-use crate::instance::{Cause, Instance, Metadata};
-use crate::listed::{Health, Listed};
-use crate::time::Millis;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::{Cause, Instance, Metadata};
+use crate::model::listed::{Health, Listed};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 

@@ -6,8 +6,8 @@
 //! history.
 
 use super::instance_outage::InstanceOutage;
+use crate::base::time::Millis;
 use crate::naming::OUTAGE_MEMORY;
-use crate::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

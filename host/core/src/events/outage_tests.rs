@@ -1,11 +1,11 @@
 //! The ways in which a service stops, in virtual time.
 
 use super::*;
-use crate::check_state::{Coverage, Newcomer, Revisions};
-use crate::instance::Cause;
+use crate::model::instance::Cause;
+use crate::model::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT, ServiceMetadata};
 use crate::naming::ServiceState::{Down, Idle, Starting, Working};
 use crate::naming::{ServiceSnapshot, ServiceState};
-use crate::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, KEY_RETIRED_AT, ServiceMetadata};
+use crate::verdicts::check_state::{Coverage, Newcomer, Revisions};
 use crate::{Instance, Millis, ServiceKey};
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn unready(port: u16) -> Instance {
         check.newcomer = Some(Newcomer { revision: "a".into(), readiness: true, has_failed: true, reason });
         check.local.coverage = Some(Coverage {
             revision: "a".into(),
-            readiness: crate::readiness::Readiness::Full,
+            readiness: crate::verdicts::readiness::Readiness::Full,
             hides_failures: true,
             single_primary: false,
             protect_threshold: 0.0,

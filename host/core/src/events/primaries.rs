@@ -4,10 +4,10 @@ use super::event::{Event, Subject};
 use super::kind::EventKind;
 use super::reasons::Reason;
 use super::track::Counts;
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::listed::Listed;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::listed::Listed;
 use crate::naming::ServiceSnapshot;
-use crate::time::Millis;
 
 /// Maximum number of primaries that an event names.
 const MAX_NAMED: usize = 5;

@@ -1,11 +1,11 @@
 //! The reasons of health transitions. Only one member runs a check; the others learn its verdict from the
 //! health log entry that is committed with the transition.
 
-use crate::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, ResourceChange, instance_resource};
-use crate::hash::HashMap;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::time::Millis;
+use crate::access::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, ResourceChange, instance_resource};
+use crate::base::hash::HashMap;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 

@@ -2,9 +2,9 @@
 
 use super::event::{Event, ProposalLocation, ReleaseNote, Subject};
 use super::kind::EventKind;
+use crate::base::time::Millis;
 use crate::cluster::owner::hash;
 use crate::config::{ProposalOutcome, ProposedChange};
-use crate::time::Millis;
 
 /// Returns the event for the state that `proposal` has just reached.
 /// Its subject is the first edit's configuration.

@@ -8,11 +8,11 @@ use super::outages::Sighting;
 use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::{Cause, Instance};
-use crate::listed::{Health, Listed};
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::instance::{Cause, Instance};
+use crate::model::listed::{Health, Listed};
 use crate::naming::{HealthCounts, InstanceList, OutageOutcome, OutageReport, ServiceSnapshot, ServiceState};
-use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

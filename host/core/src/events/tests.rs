@@ -1,8 +1,8 @@
 use super::*;
-use crate::audit::{AuditEntry, health_transition};
-use crate::instance::Cause;
+use crate::access::audit::{AuditEntry, health_transition};
+use crate::base::scope::{Names, Scope};
+use crate::model::instance::Cause;
 use crate::naming::ServiceSnapshot;
-use crate::scope::{Names, Scope};
 use crate::{Instance, Metadata, Millis, ServiceKey};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -248,7 +248,8 @@ fn service_that_declares_a_single_primary_reports_none_and_several() {
             Instance { metadata, ..instance(port, true) }.into()
         });
         let metadata = Metadata::from_iter([("muster.single-primary", is_declared.to_string())]);
-        let metadata = Some(Arc::new(crate::service::ServiceMetadata { metadata, ..Default::default() }));
+        let metadata =
+            Some(Arc::new(crate::model::service::ServiceMetadata { metadata, ..Default::default() }));
         let snapshot =
             ServiceSnapshot { instances: instances.collect(), metadata, ..ServiceSnapshot::empty(key(), 1) };
         let update = ServiceUpdate { snapshot: Some(Arc::new(snapshot)), lost: Vec::new() };

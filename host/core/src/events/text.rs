@@ -3,7 +3,7 @@
 use super::event::{Event, InstanceEvent, ReleaseNote, Subject};
 use super::kind::EventKind;
 use super::track::Counts;
-use crate::instance::Cause;
+use crate::model::instance::Cause;
 
 const MAX_LISTED_CHANGES: usize = 5;
 /// Maximum length of a note before a link. Chat messages cut long lines.

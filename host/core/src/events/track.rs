@@ -1,8 +1,8 @@
 //! 24 hours of one subject's health in 32 bytes.
 
-use crate::listed::{Health, Listed};
+use crate::base::time::Millis;
+use crate::model::listed::{Health, Listed};
 use crate::naming::ServiceState;
-use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Length of one bucket of a strip.

@@ -1,11 +1,11 @@
 //! Selects the changes that preceded an incident.
 
 use crate::access::{ResourceKind, ResourceRef};
-use crate::check_binding::BindingScope;
-use crate::hash::HashSet;
-use crate::ids::ServiceKey;
-use crate::scope::Scope;
-use crate::time::Millis;
+use crate::base::hash::HashSet;
+use crate::base::ids::ServiceKey;
+use crate::base::scope::Scope;
+use crate::base::time::Millis;
+use crate::checks::check_binding::BindingScope;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;

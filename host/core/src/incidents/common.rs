@@ -5,9 +5,9 @@
 use super::incident::{CommonTraits, MAX_LISTED};
 use super::situation::ServiceSituation;
 use super::traits::{Trait, TraitId, TraitMap, TraitTable};
+use crate::base::hash::{HashMap, HashSet};
+use crate::base::ids::{ServiceKey, ServiceMap};
 use crate::events::InstanceOutage;
-use crate::hash::{HashMap, HashSet};
-use crate::ids::{ServiceKey, ServiceMap};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ptr;

@@ -1,9 +1,9 @@
 //! Finds the instances that keep failing and recovering.
 
-use crate::concern::{Concern, ConcernKind};
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::events::{HealthHistory, HealthState, InstanceAddress, Reason, Transition};
-use crate::ids::ServiceKey;
-use crate::time::Millis;
+use crate::verdicts::concern::{Concern, ConcernKind};
 use std::collections::BTreeMap;
 
 /// An instance flaps while it has failed this often within the window.

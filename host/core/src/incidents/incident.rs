@@ -1,10 +1,10 @@
 //! An incident as the API shows it.
 
 use super::changes::ChangeSearch;
+use crate::base::time::Millis;
 use crate::events::{InstanceOutage, Reason};
-use crate::instance::Cause;
+use crate::model::instance::Cause;
 use crate::naming::ServiceState;
-use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;

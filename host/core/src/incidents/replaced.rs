@@ -5,10 +5,10 @@
 
 use super::common::{DEAD_HOST_RATIO, MIN_HOST_PROCESSES, processes};
 use super::situation::ServiceSituation;
+use crate::base::hash::HashMap;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::events::InstanceOutage;
-use crate::hash::HashMap;
-use crate::ids::ServiceKey;
-use crate::time::Millis;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

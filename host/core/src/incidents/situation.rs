@@ -1,17 +1,17 @@
 //! Merges the current services with the members' histories and the durable health log.
 
 use super::flapping::flapping_instances;
-use crate::audit::{AuditEntry, instance_resource};
-use crate::concern::Concern;
+use crate::access::audit::{AuditEntry, instance_resource};
+use crate::base::hash::HashMap;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
 use crate::events::{
     HealthHistory, InstanceAddress, InstanceOutage, LOSS_LIFETIME, Reason, ServiceStates, SharedOutages,
 };
-use crate::hash::HashMap;
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::Cause;
-use crate::listed::Listed;
+use crate::model::instance::Cause;
+use crate::model::listed::Listed;
 use crate::naming::{ServiceSnapshot, ServiceState, SubscribedApplications};
-use crate::time::Millis;
+use crate::verdicts::concern::Concern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Deref;

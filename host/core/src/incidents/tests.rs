@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::access::ResourceRef;
-use crate::audit::{AuditEntry, health_transition};
-use crate::check_binding::BindingScope;
-use crate::check_state::{Coverage, Newcomer};
+use crate::access::audit::{AuditEntry, health_transition};
+use crate::checks::check_binding::BindingScope;
 use crate::cluster::owner::mix;
 use crate::events::{HealthHistory, LOSS_LIFETIME, Reason, ServiceTracker, ServiceUpdate};
-use crate::facts::KEY_REJECTED_ROLE;
-use crate::instance::Cause;
+use crate::model::instance::Cause;
 use crate::naming::ServiceSnapshot;
+use crate::verdicts::check_state::{Coverage, Newcomer};
+use crate::verdicts::facts::KEY_REJECTED_ROLE;
 use crate::{Instance, Metadata, Millis, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -211,7 +211,7 @@ impl Night {
                     check.local.coverage = Some(Coverage {
                         hides_failures: true,
                         revision: "a".into(),
-                        readiness: crate::readiness::Readiness::Off,
+                        readiness: crate::verdicts::readiness::Readiness::Off,
                         single_primary: false,
                         protect_threshold: 0.0,
                     });

@@ -3,10 +3,10 @@
 //! An outage of a large registry compares the traits of all its instances several times. With numbers, their
 //! texts are hashed at most once.
 
+use crate::base::hash::{HashMap, MapWithHasher};
+use crate::base::ids::PassThroughHasher;
 use crate::cluster::owner::mix;
-use crate::hash::{HashMap, MapWithHasher};
-use crate::ids::PassThroughHasher;
-use crate::instance::Metadata;
+use crate::model::instance::Metadata;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 /// Something that instances can have in common.

@@ -2,12 +2,12 @@
 
 use super::Naming;
 use super::checks::Subject;
-use crate::check_state::{CheckDetails, CheckRecord, CheckUpdate, Finding, Newcomer, Presence};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::listed::{Health, Listed};
-use crate::time::Millis;
+use crate::model::instance::Instance;
+use crate::model::listed::{Health, Listed};
+use crate::verdicts::check_state::{CheckDetails, CheckRecord, CheckUpdate, Finding, Newcomer, Presence};
 use std::sync::Arc;
 
 impl Naming {

@@ -6,10 +6,10 @@
 use super::overrides::{OverlayKey, operator_part};
 use super::writes::{BackgroundWrite, GroupRole};
 use super::{Naming, OverrideField};
-use crate::ids::ServiceKey;
-use crate::instance::Overlay;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::Overlay;
 use crate::persist::{Command, OverlayReplacement, RowKey, UnchangedRows};
-use crate::time::Millis;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 

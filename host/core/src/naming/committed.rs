@@ -3,11 +3,11 @@
 use super::checks::Subject;
 use super::registry::{OptionalDeadline, Publication};
 use super::{Effect, Naming, Timer};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, Overlay};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::{Instance, Overlay};
+use crate::model::switches::Switches;
 use crate::persist::{Row, RowChange, RowKey};
-use crate::switches::Switches;
-use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {

@@ -1,9 +1,9 @@
 //! The figures that the naming state reports as metrics.
 
 use super::writes::WriteCounts;
-use crate::ids::ServiceKey;
-use crate::plugin_failure::LastingFailures;
-use crate::time::Millis;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::cluster::plugin_failure::LastingFailures;
 
 /// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]

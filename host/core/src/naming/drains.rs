@@ -5,9 +5,9 @@
 //! drain, so a late one spares the drain of the next process.
 
 use super::{Naming, ServiceSnapshot};
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::Instance;
-use crate::time::Millis;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

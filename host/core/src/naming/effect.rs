@@ -1,19 +1,19 @@
 //! Effects that the naming state asks its executor to perform.
 
 use crate::access::Login;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::checks::health::CheckRules;
 use crate::cluster::{DistroMessage, NodeId};
-use crate::health::CheckRules;
-use crate::host_drain::HostDrains;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Cause, Instance};
+use crate::model::host_drain::HostDrains;
+use crate::model::instance::{Cause, Instance};
+use crate::model::service::CheckerSettings;
+use crate::model::switches::Switches;
 use crate::naming::lists::snapshot::ServiceSnapshot;
 use crate::persist::Labels;
-use crate::plugin::{PluginKind, Target};
 use crate::rollout::DesiredPlugin;
-use crate::service::CheckerSettings;
 use crate::sites::Evacuation;
-use crate::switches::Switches;
-use crate::time::Millis;
+use crate::verdicts::plugin::{PluginKind, Target};
 use arcstr::ArcStr;
 use std::num::NonZeroU32;
 use std::sync::Arc;

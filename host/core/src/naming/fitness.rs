@@ -10,8 +10,8 @@
 //!   The clients that it has asked to reconnect count as those of the others.
 
 use super::Naming;
+use crate::base::time::Millis;
 use crate::cluster::fitness::Fitness;
-use crate::time::Millis;
 
 /// Default time for which a member without a quorum keeps the instances of the others.
 pub const ISOLATION_GRACE: Millis = Millis::from_secs(15 * 60);

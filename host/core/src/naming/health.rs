@@ -1,16 +1,16 @@
 //! The steps and queries of the naming state that concern its [health checks](super::checks).
 
 use super::{FactSamples, Naming, ProbeReport, ProbedTargets, TargetId};
-use crate::concern::Concern;
-use crate::health::{CheckProfile, CheckRules, ParamOrigin};
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::named_check::{CheckSource, SelectedCheck};
-use crate::plugin::{Outcome, Target};
-use crate::service::{CheckerSettings, ClusterSettings};
-use crate::targets::TargetDenied;
-use crate::time::Millis;
-use crate::unchecked::UncheckedReport;
+use crate::base::ids::ServiceKey;
+use crate::base::targets::TargetDenied;
+use crate::base::time::Millis;
+use crate::checks::health::{CheckProfile, CheckRules, ParamOrigin};
+use crate::checks::named_check::{CheckSource, SelectedCheck};
+use crate::cluster::unchecked::UncheckedReport;
+use crate::model::instance::Instance;
+use crate::model::service::{CheckerSettings, ClusterSettings};
+use crate::verdicts::concern::Concern;
+use crate::verdicts::plugin::{Outcome, Target};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! Follows the committed [drains of hosts](crate::host_drain).
+//! Follows the committed [drains of hosts](crate::model::host_drain).
 
 use super::Naming;
-use crate::host_drain::{HostDrain, canonical_host};
-use crate::instance::Instance;
+use crate::model::host_drain::{HostDrain, canonical_host};
+use crate::model::instance::Instance;
 use std::sync::Arc;
 
 impl Naming {

@@ -1,6 +1,6 @@
 //! The time and source of a client's last activity.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// The source of this node's knowledge of a client's last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

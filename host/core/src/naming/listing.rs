@@ -1,9 +1,9 @@
 //! Tells other sites what has changed here.
 
 use super::{Naming, ServiceSnapshot};
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
 use crate::sites::{Addresses, SiteService};
-use crate::time::Millis;
 use std::sync::Arc;
 
 /// Maximum number of [`Departures`]. Further ones reach other sites with the first complete listing.

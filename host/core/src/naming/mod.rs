@@ -32,7 +32,7 @@ mod sites;
 mod tests;
 mod writes;
 
-pub use crate::instance_list::{InstanceDiff, InstanceList, Iter};
+pub use crate::model::instance_list::{InstanceDiff, InstanceList, Iter};
 pub use checks::{
     BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
     MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
@@ -76,13 +76,13 @@ pub use services::DeleteServiceError;
 pub use sites::SiteUpdate;
 pub use writes::{BackgroundWrite, GroupRole, VERDICT_BACKLOG, WriteCounts};
 
+use crate::base::ids::{ClientId, ServiceKey, ServiceKeySet};
+use crate::base::scope::Scope;
+use crate::base::time::Millis;
+use crate::base::wheel::TimerWheel;
 use crate::cluster::fitness::Fitness;
-use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
+use crate::model::switches::Switches;
 use crate::persist::RowKey;
-use crate::scope::Scope;
-use crate::switches::Switches;
-use crate::time::Millis;
-use crate::wheel::TimerWheel;
 use checks::{HealthChecks, RegistryKnowledge};
 use clean_up::CleanUp;
 use clients::pushes::RecentSubscriptions;
@@ -130,7 +130,7 @@ pub struct Naming {
     /// The overrides that were inherited from imported instances, until they are committed.
     inherited: BTreeMap<OverlayKey, retention::inheritance::Inherited>,
     /// The overrides of deregistered instances, until their removal is committed.
-    ending_overrides: BTreeMap<OverlayKey, crate::instance::Overlay>,
+    ending_overrides: BTreeMap<OverlayKey, crate::model::instance::Overlay>,
     clean_up: CleanUp,
     /// By [`WriteKind`].
     write_executors: [writes::WriteExecutor; 2],

@@ -1,9 +1,9 @@
 //! Settings of the naming state.
 
 use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Protection, Quotas, RECONNECT_GRACE, SOURCE_GRACE};
-use crate::health::CheckRules;
-use crate::targets::TargetAllowList;
-use crate::time::Millis;
+use crate::base::targets::TargetAllowList;
+use crate::base::time::Millis;
+use crate::checks::health::CheckRules;
 
 /// Default time for providers to register again after a start. SDKs reconnect after at most 5 s of silence
 /// and redo registrations every 3 s; 1.x clients send a heartbeat every 5 s.

@@ -1,6 +1,6 @@
 //! The record of a time in which a service has had no working instance.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// The time for which a service without instances counts as down.

@@ -1,9 +1,9 @@
 //! Operators' overrides: the part of an overlay that health checks did not write.
 
 use super::Naming;
-use crate::hash::HashMap;
-use crate::ids::ServiceKey;
-use crate::instance::{Instance, Metadata, Overlay, is_check_result_key};
+use crate::base::hash::HashMap;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::{Instance, Metadata, Overlay, is_check_result_key};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

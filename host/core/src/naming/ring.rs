@@ -1,7 +1,7 @@
 //! The division of clients among the members.
 
+use crate::base::ids::ClientId;
 use crate::cluster::{NodeId, owner};
-use crate::ids::ClientId;
 use std::collections::BTreeSet;
 
 /// The serving members, among which rendezvous hashing divides the clients. Empty on a standalone node.

@@ -4,8 +4,8 @@
 //! [in service](Instance::is_in_service) count, also for whether a service is empty.
 
 use super::outage::ServiceOutage;
-use crate::listed::{Health, Listed};
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::model::listed::{Health, Listed};
 use serde::{Deserialize, Serialize};
 
 /// The number of a service's instances in each [`Health`].

@@ -1,7 +1,7 @@
 //! Existence and removal of services.
 
 use super::{Effect, Naming};
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
 
 /// Why a service cannot be removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

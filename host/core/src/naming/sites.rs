@@ -3,11 +3,11 @@
 use super::lists::capacity::{CapacityInputs, CapacityTracker};
 use super::lists::snapshot::copies::{Fallback, SiteInstances};
 use super::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming, Protection};
-use crate::ids::{ServiceKey, ServiceKeySet, ServiceMap};
-use crate::instance_list::InstanceList;
-use crate::scope::Scope;
+use crate::base::ids::{ServiceKey, ServiceKeySet, ServiceMap};
+use crate::base::scope::Scope;
+use crate::base::time::Millis;
+use crate::model::instance_list::InstanceList;
 use crate::sites::{Evacuation, Site};
-use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;

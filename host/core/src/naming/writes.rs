@@ -5,9 +5,9 @@
 //! vanish, and a slow disk cannot grow a backlog beyond the size of the registry.
 
 use super::{Effect, Naming, WriteKind};
-use crate::audit::ResourceChange;
+use crate::access::audit::ResourceChange;
+use crate::base::time::Millis;
 use crate::persist::Command;
-use crate::time::Millis;
 
 /// The age of a waiting verdict from which a member reports a backlog.
 pub const VERDICT_BACKLOG: Millis = Millis::from_secs(15);

@@ -225,8 +225,8 @@ pub(super) fn run<R: Rows>(
 mod tests {
     use super::*;
     use crate::access::{AuthPolicy, Permission};
+    use crate::base::time::Millis;
     use crate::persist::{Command, MemoryRows};
-    use crate::time::Millis;
 
     fn user(roles: &[&str]) -> User {
         User {

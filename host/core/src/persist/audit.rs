@@ -1,11 +1,13 @@
 //! Writes audit log entries and describes row changes for them.
 
 use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
+use crate::access::audit::{
+    AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange,
+};
 use crate::access::{AccessKey, AccessRow, ApiKey, Role};
-use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
 use crate::config::{Config, ConfigKey, ProposedChange};
-use crate::instance::Instance;
-use crate::service::ServiceMetadata;
+use crate::model::instance::Instance;
+use crate::model::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -384,11 +386,11 @@ impl ResourceChange {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::audit::{AuditActor, health_transition};
     use crate::access::{AccessCommand, RedactedString, User};
-    use crate::audit::{AuditActor, health_transition};
-    use crate::ids::ServiceKey;
+    use crate::base::ids::ServiceKey;
+    use crate::base::time::Millis;
     use crate::persist::MemoryRows;
-    use crate::time::Millis;
 
     fn entry() -> AuditEntry {
         let actor = AuditActor { name: Some("dana".into()), from: "127.0.0.1".into() };

@@ -6,7 +6,7 @@
 
 use super::audit::{entry_key, range_key};
 use super::{Row, RowChange, Rows, put, remove};
-use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
+use crate::access::audit::{AuditEntry, AuditLogKind, AuditRange};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
@@ -84,9 +84,9 @@ fn owner(log: AuditLogKind, entry: &AuditEntry) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::{AuditActor, health_transition};
-    use crate::ids::ServiceKey;
-    use crate::time::Millis;
+    use crate::access::audit::{AuditActor, health_transition};
+    use crate::base::ids::ServiceKey;
+    use crate::base::time::Millis;
 
     fn trim(log: AuditLogKind, owners: &str, keep: u64) -> (Vec<u64>, u64) {
         let mut usage = AuditUsage::new(log);

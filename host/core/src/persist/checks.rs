@@ -2,9 +2,9 @@
 
 use super::naming::service_row;
 use super::{Row, RowChange, RowKey, Rows, put, remove};
-use crate::check_binding::{BindingScope, BoundCheck, StoredBinding};
-use crate::ids::ServiceKey;
-use crate::service::ClusterSettings;
+use crate::base::ids::ServiceKey;
+use crate::checks::check_binding::{BindingScope, BoundCheck, StoredBinding};
+use crate::model::service::ClusterSettings;
 
 pub(super) fn replace<R: Rows>(
     rows: &R,

@@ -3,11 +3,11 @@
 use super::history::HistoryWriter;
 use super::legacy::slot;
 use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, upload};
+use crate::base::time::Millis;
 use crate::config::{
     Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms,
     GrayRule, GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, ProposalOutcome, PublishMetadata,
 };
-use crate::time::Millis;
 
 impl ConfigEdit {
     /// Wraps the edit in its command.

@@ -10,11 +10,11 @@
 
 use super::upload::remove_content;
 use super::{Row, RowChange, RowKey, Rows, put, remove};
+use crate::base::time::Millis;
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigKey, ConfigVersion, GrayRule, HistoryLocator,
     HistoryOp, HistoryRecord, HistoryRetention, HistoryTrim,
 };
-use crate::time::Millis;
 use std::collections::BTreeMap;
 
 /// More than a write adds, so that a backlog shrinks.

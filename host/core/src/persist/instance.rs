@@ -1,9 +1,9 @@
 //! Stores persistent instances, and whether an import or a client has written them.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put};
-use crate::check_state::CheckUpdate;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Instance;
+use crate::verdicts::check_state::CheckUpdate;
 use std::collections::BTreeMap;
 
 /// Stores an instance, or removes it if `instance` is `None`.

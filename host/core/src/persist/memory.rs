@@ -1,8 +1,8 @@
 //! In-memory rows.
 
 use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply};
+use crate::base::ids::ServiceKey;
 use crate::config::ConfigKey;
-use crate::ids::ServiceKey;
 use std::collections::BTreeMap;
 
 /// Rows in memory: for tests, and as the model that a store is tested against.

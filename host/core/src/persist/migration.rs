@@ -1,9 +1,9 @@
 //! Applies changes to the state of a migration.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
+use crate::base::time::Millis;
 use crate::config::ConfigKey;
 use crate::migration::{ItemRecord, KeyedMd5, LinkReport, Migration, MigrationChange as Change};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 type ApplyOutput = (Reply, Vec<RowChange>);

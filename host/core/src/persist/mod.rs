@@ -33,25 +33,25 @@ pub use reseal::{Reseal, SealedText};
 pub use unchanged::{OverlayReplacement, UnchangedRows};
 pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, split};
 
+use crate::access::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::access::{AccessCommand, AccessKey, AccessRow};
-use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
-use crate::check_binding::{BindingScope, BoundCheck, StoredBinding};
-use crate::check_state::{CheckUpdate, Revisions};
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::checks::check_binding::{BindingScope, BoundCheck, StoredBinding};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
     HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, ProposedChange, Quota, QuotaScope,
 };
-use crate::host_drain::HostDrain;
-use crate::ids::ServiceKey;
-use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
-use crate::plugin::PluginKind;
+use crate::model::host_drain::HostDrain;
+use crate::model::instance::{Instance, Metadata, Overlay};
+use crate::model::service::{ClusterSettings, Selector, ServiceMetadata};
+use crate::model::switches::Switches;
 use crate::primary::{PrimaryOp, PrimaryRecord};
 use crate::rollout::{self, DesiredPlugin, PluginOp, VersionOp};
-use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::sites::{Evacuation, EvacuationScope};
-use crate::switches::Switches;
-use crate::time::Millis;
+use crate::verdicts::check_state::{CheckUpdate, Revisions};
+use crate::verdicts::plugin::PluginKind;
 use config::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

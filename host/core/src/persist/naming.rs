@@ -4,12 +4,12 @@ use super::{
     HealthTransition, Labels, MAX_LABELLED_NETWORKS, MetadataEdit, Reply, Row, RowChange, RowKey, Rows,
     primary, put, remove,
 };
-use crate::ids::ServiceKey;
-use crate::instance::{Metadata, Overlay};
-use crate::plugin::PluginKind;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::{Metadata, Overlay};
+use crate::model::service::{Selector, ServiceMetadata};
 use crate::rollout::DesiredPlugin;
-use crate::service::{Selector, ServiceMetadata};
-use crate::time::Millis;
+use crate::verdicts::plugin::PluginKind;
 use std::collections::BTreeMap;
 
 pub(super) fn create_service<R: Rows>(
@@ -233,8 +233,8 @@ fn overlay_row<R: Rows>(rows: &R, service: &ServiceKey, id: &str) -> Result<(Row
 mod tests {
     use super::super::{Command, MemoryRows};
     use super::*;
-    use crate::instance::Instance;
-    use crate::service::ClusterSettings;
+    use crate::model::instance::Instance;
+    use crate::model::service::ClusterSettings;
 
     fn service() -> ServiceKey {
         ServiceKey::new("", "", "orders")

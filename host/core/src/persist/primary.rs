@@ -1,14 +1,14 @@
 //! Applies commands to the [recorded primary](crate::primary) of a service.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, StoredRecord, remove};
-use crate::facts;
-use crate::ids::ServiceKey;
-use crate::instance::Overlay;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::Overlay;
+use crate::model::published_facts::PublishedFacts;
+use crate::model::service::ServiceMetadata;
 use crate::primary::{PrimaryOp, PrimaryRecord, ServerObservation, address_of};
-use crate::published_facts::PublishedFacts;
-use crate::roles::Role;
-use crate::service::ServiceMetadata;
-use crate::time::Millis;
+use crate::verdicts::facts;
+use crate::verdicts::roles::Role;
 use std::collections::BTreeSet;
 
 pub(super) type Applied = (Reply, Vec<RowChange>);

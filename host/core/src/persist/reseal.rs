@@ -2,7 +2,7 @@
 //! of plain texts.
 
 use super::{Row, RowChange, RowKey, Rows, put, upload};
-use crate::audit::{AuditEntry, ResourceChange};
+use crate::access::audit::{AuditEntry, ResourceChange};
 use crate::config::{
     BaseVersion, ConfigCounters, ConfigKey, ConfigOp, ConfigVersion, Md5, ProposedChange, ProposedEdit, Seal,
 };

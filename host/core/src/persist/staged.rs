@@ -1,8 +1,8 @@
 //! Rows with the changes of a command that is still being applied.
 
 use super::{Row, RowChange, RowKey, Rows};
+use crate::base::ids::ServiceKey;
 use crate::config::ConfigKey;
-use crate::ids::ServiceKey;
 use std::collections::BTreeMap;
 
 /// Lets each step of a command read what the earlier ones wrote. Lists of keys ignore the changes, which is

@@ -1,9 +1,9 @@
 //! Changes the rows that still have the values which their proposer has seen.
 
 use super::{Row, RowChange, RowKey, Rows, primary, remove};
-use crate::ids::ServiceKey;
-use crate::instance::Overlay;
-use crate::service::ServiceMetadata;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Overlay;
+use crate::model::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

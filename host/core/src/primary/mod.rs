@@ -19,8 +19,8 @@ mod tests;
 pub(crate) use server::REPLICATION_FACTS;
 pub use server::{ServerObservation, ServerRecord, Standing};
 
-use crate::roles::Role;
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::verdicts::roles::Role;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 
 use super::Standing::{Follower, Inherited, Outsider, Promoted, Recorded};
 use super::{PrimaryRecord, RecordedServer, ServerRecord, Standing, address_of};
-use crate::roles::Role;
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::verdicts::roles::Role;
 use std::collections::BTreeMap;
 
 /// Maximum length of a chain of replicas. A longer one is taken for a ring.

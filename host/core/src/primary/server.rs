@@ -1,8 +1,8 @@
 //! What the record of a primary holds about each server.
 
-use crate::facts;
-use crate::plugin::Verdict;
-use crate::roles::Role;
+use crate::verdicts::facts;
+use crate::verdicts::plugin::Verdict;
+use crate::verdicts::roles::Role;
 use serde::{Deserialize, Serialize};
 use std::ops::Not;
 

@@ -4,7 +4,7 @@ use std::hash::Hash;
 
 /// Returns a hash for comparisons. It has no key, because recorded calls keep it across a restart.
 pub fn fingerprint(value: &impl Hash) -> u64 {
-    crate::hash::without_key(value)
+    crate::base::hash::without_key(value)
 }
 
 /// The part of a call's result that has an effect.

@@ -6,9 +6,9 @@
 use super::difference::{Difference, Review, merge_differences};
 use super::reason::RollbackReason;
 use super::version::{KnownVersion, PluginDigests, VersionId};
-use crate::plugin::Settings;
-use crate::scope::{Names, Scope};
-use crate::time::Millis;
+use crate::base::scope::{Names, Scope};
+use crate::base::time::Millis;
+use crate::verdicts::plugin::Settings;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

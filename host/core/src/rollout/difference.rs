@@ -3,8 +3,8 @@
 //! They are replicated, so a new variant or field needs a new command level.
 
 use super::verdict::published_facts;
-use crate::ids::ServiceKey;
-use crate::plugin::{Outcome, Target, Verdict};
+use crate::base::ids::ServiceKey;
+use crate::verdicts::plugin::{Outcome, Target, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

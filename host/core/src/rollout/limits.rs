@@ -1,7 +1,7 @@
 //! Thresholds that a candidate must meet.
 
 use super::{Certainty, RollbackReason, RolloutStage, RolloutStats};
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// Thresholds that a candidate must meet. Shares are in permille.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use super::guarded_op::GuardedOp;
 use super::reason::RollbackReason;
 use super::version::{PluginDigests, VersionId};
 use super::version_op::{LocalDecisions, VersionOp};
-use crate::time::Millis;
+use crate::base::time::Millis;
 use std::collections::BTreeSet;
 
 /// Time without a leader after which the lookup's file runs provisionally. An election takes a few seconds.

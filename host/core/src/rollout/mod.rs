@@ -45,7 +45,7 @@ pub use version_op::{
     LocalDecisions, MAX_KNOWN_VERSIONS, PausedVersion, VersionOp, apply_version_op, share_version,
 };
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// Multiple of its required runs after which a stage ends although a suspicion is neither proven nor cleared.
 const MAX_PROLONGATION: u64 = 16;

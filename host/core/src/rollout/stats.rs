@@ -1,7 +1,7 @@
 //! Counts of a candidate's calls, and the conclusions from them.
 
 use super::call::CallFailure;
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// The strength of the evidence for a defect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Compares verdicts.
 
 use super::call::{CallEffect, fingerprint};
-use crate::plugin::{Outcome, Verdict};
-use crate::{facts, roles};
+use crate::verdicts::plugin::{Outcome, Verdict};
+use crate::{verdicts::facts, verdicts::roles};
 
 impl CallEffect {
     /// Returns the effect of a verdict on a target for which the facts `published` are published.

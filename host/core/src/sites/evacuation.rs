@@ -1,9 +1,9 @@
 //! Rules that move the calls of a scope to the other sites.
 
 use super::MAX_PATTERNS;
-use crate::check_binding::{ANY, BindingScope, InvalidScope};
-use crate::scope::{EXCLUSION, Names, Scope};
-use crate::time::Millis;
+use crate::base::scope::{EXCLUSION, Names, Scope};
+use crate::base::time::Millis;
+use crate::checks::check_binding::{ANY, BindingScope, InvalidScope};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Translates the names that another site uses to those of this one.
 
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Instance;
 use arcstr::ArcStr;
 use std::collections::BTreeMap;
 

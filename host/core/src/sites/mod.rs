@@ -12,11 +12,11 @@ pub use mapping::SiteMapping;
 
 pub use evacuation::{Evacuation, EvacuationScope, InvalidEvacuation, MAX_EVACUATIONS};
 
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::Listed;
-use crate::time::Millis;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::Listed;
 use arcstr::ArcStr;
 use std::collections::BTreeSet;
 

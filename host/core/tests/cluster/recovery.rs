@@ -1,11 +1,11 @@
 //! The recovery of an instance that one node holds, and that the same node or the other one probes.
 
 use crate::scripted::{Lists, Network, orders};
-use muster_core::check_binding::{BindingScope, BoundCheck};
+use muster_core::checks::check_binding::{BindingScope, BoundCheck};
+use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::naming::{BackgroundWrite, Effect, Naming, ProbeReport};
 use muster_core::persist::{Command, MemoryRows};
-use muster_core::plugin::{Outcome, Verdict};
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::verdicts::plugin::{Outcome, Verdict};
 use muster_core::{ClientId, Instance, Millis};
 
 impl Lists for Vec<Effect> {

@@ -1,6 +1,6 @@
 //! Resolves and validates the settings of a hook.
 
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind};
 use muster_rollout::ActiveTrials;
 use muster_settings::HookSettings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};

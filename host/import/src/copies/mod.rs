@@ -15,9 +15,9 @@ use muster_api::naming::format_address;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use muster_core::Millis;
-use muster_core::ids::PUBLIC;
-use muster_core::instance::KEY_COPY;
+use muster_core::base::ids::PUBLIC;
 use muster_core::migration::LinkFindings;
+use muster_core::model::instance::KEY_COPY;
 use slot::{Listed, Presence, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 

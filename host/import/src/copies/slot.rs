@@ -12,7 +12,7 @@
 
 use crate::source::{Instance, Publishers};
 use muster_core::Millis;
-use muster_core::instance::{
+use muster_core::model::instance::{
     BEAT_INTERVAL, KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_COPY, KEY_DELETE_TIMEOUT,
 };
 use std::collections::BTreeMap;

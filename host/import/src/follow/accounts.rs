@@ -9,7 +9,7 @@ use crate::source::{Error, Record, Selection, Source};
 use crate::target::{Batcher, Mode};
 use crate::{bases, roles};
 use muster_api::import_items::ConfigItem;
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOT_FOLLOWED: &str = "accounts do not follow Nacos while Muster is the writable side";

@@ -240,7 +240,7 @@ impl FollowStatus {
 mod tests {
     use super::*;
     use crate::entry::{Kind, Label};
-    use muster_core::import::ImportStatus;
+    use muster_core::migration::import::ImportStatus;
 
     #[test]
     fn item_of_the_first_copy_is_forgotten_once_a_round_has_copied_it() {

@@ -11,7 +11,7 @@ use muster_api::common::ConfigParams;
 use muster_api::configs::{ConfigDetailInfo, GetConfig};
 use muster_command::Failure;
 use muster_core::config::{ConfigKey, Md5};
-use muster_core::import::ImportStatus;
+use muster_core::migration::import::ImportStatus;
 use muster_core::migration::{
     Decision, KeyedMd5, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange, MigrationSide, ThreeWay,
 };

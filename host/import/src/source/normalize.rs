@@ -4,8 +4,8 @@ use crate::source::notice::{NoticeKind, Notices};
 use crate::source::record::{Config, Namespace, Password, User};
 use md5::Digest;
 use muster_base::secret::Secret;
+use muster_core::base::ids::DEFAULT_GROUP;
 use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5};
-use muster_core::ids::DEFAULT_GROUP;
 use serde_json::Value;
 
 /// The author of the copies that Nacos 3 keeps of the default namespace.

@@ -5,9 +5,9 @@
 
 use crate::source::notice::Notice;
 use muster_base::secret::Secret;
+use muster_core::base::time::Millis;
 use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5};
-use muster_core::service::{ClusterSettings, Selector};
-use muster_core::time::Millis;
+use muster_core::model::service::{ClusterSettings, Selector};
 use std::collections::BTreeMap;
 
 /// One item of a source.

@@ -1,9 +1,9 @@
 //! Which parts of a source are read.
 
 use crate::source::notice::{NoticeKind, Notices};
+use muster_core::base::time::Millis;
 use muster_core::config::{ConfigKey, canonical_namespace};
 use muster_core::migration::is_dubbo_metadata;
-use muster_core::time::Millis;
 
 /// The parts of a source to read. Namespaces are always read.
 #[derive(Clone, Debug)]

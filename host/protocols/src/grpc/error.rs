@@ -2,7 +2,7 @@
 
 use super::messages::{GrpcFailure, codes};
 use crate::access::AccessDenied;
-use muster_core::validate;
+use muster_core::model::validate;
 
 /// A handler's failure, and the response type that carries it.
 pub enum HandlerError {

@@ -7,7 +7,7 @@ use super::messages::GrpcFailure;
 use crate::lenient;
 use arcstr::ArcStr;
 use muster_api::codes::{FUZZY_WATCH_MATCH_OVER_LIMIT, FUZZY_WATCH_PATTERN_OVER_LIMIT, ResultCode};
-use muster_core::text::truncate_chars;
+use muster_core::base::text::truncate_chars;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

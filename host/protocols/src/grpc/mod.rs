@@ -50,7 +50,7 @@ use futures_util::future::{BoxFuture, ready};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use proxy::Proxies;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

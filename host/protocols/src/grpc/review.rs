@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ConnectionReview, Lockout, ResourceKind, ResourceRef};
 use muster_core::config::ConfigKey;
-use muster_core::fuzzy::FuzzyPattern;
+use muster_core::model::fuzzy::FuzzyPattern;
 use std::collections::{HashMap, HashSet};
 
 /// Number of connections that are reviewed before other tasks run.

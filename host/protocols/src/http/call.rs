@@ -15,7 +15,7 @@ use http::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use http::request::Parts;
 use muster_base::request_trace;
 use muster_core::access::{AccessRequirement, Action, Principal, ResourceRef};
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -217,8 +217,8 @@ impl HttpRequest<'_> {
     }
 
     /// Returns the caller as the audit log names it.
-    pub fn actor(&self) -> muster_core::audit::AuditActor {
-        muster_core::audit::AuditActor {
+    pub fn actor(&self) -> muster_core::access::audit::AuditActor {
+        muster_core::access::audit::AuditActor {
             name: self.principal.name().map(Into::into),
             from: self.client().into(),
         }

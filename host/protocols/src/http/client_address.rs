@@ -2,7 +2,7 @@
 
 use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue, VIA};
 use muster_base::self_connections;
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
 

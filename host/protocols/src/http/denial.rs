@@ -4,8 +4,8 @@ use super::error::ApiError;
 use super::params::Params;
 use crate::access::AccessDenied;
 use muster_core::access::{AccessRequirement, ResourceKind, ResourceRef};
+use muster_core::base::ids::{DEFAULT_GROUP, split_grouped};
 use muster_core::config::canonical_namespace;
-use muster_core::ids::{DEFAULT_GROUP, split_grouped};
 
 /// The namespace of a request with a JSON body.
 #[derive(serde::Deserialize)]

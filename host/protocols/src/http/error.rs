@@ -7,7 +7,7 @@ use http::StatusCode;
 use muster_api::common::RequiredPermission;
 use muster_api::reasons::{ErrorReason, HasReason};
 use muster_core::access::{Action, ResourceRef};
-use muster_core::validate::InvalidParam;
+use muster_core::model::validate::InvalidParam;
 use std::borrow::Cow;
 use std::fmt;
 

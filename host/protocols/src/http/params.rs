@@ -2,7 +2,7 @@
 
 use super::error::ApiError;
 use memchr::{memchr_iter, memchr2};
-use muster_core::ids::trimmed;
+use muster_core::base::ids::trimmed;
 use std::borrow::Cow;
 use std::str::FromStr;
 

@@ -5,7 +5,7 @@ use super::error::{ApiError, ErrorFormat};
 use super::reply::HttpResponse;
 use super::router::{CompatSwitch, RouteFamily};
 use http::StatusCode;
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use std::time::Duration;
 
 /// Settings of the HTTP front end.

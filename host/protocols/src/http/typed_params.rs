@@ -6,7 +6,7 @@
 use super::error::ApiError;
 use super::params::{BoolSyntax, Params};
 use muster_api::common::Verbatim;
-use muster_core::ids::trimmed;
+use muster_core::base::ids::trimmed;
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeOwned, IntoDeserializer, Visitor};
 use std::collections::BTreeMap;

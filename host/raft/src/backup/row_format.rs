@@ -1,10 +1,10 @@
 //! Converts rows to and from JSON lines.
 
 use muster_core::access::{AccessKey, AccessRow};
+use muster_core::base::ids::ServiceKey;
 use muster_core::config::{ConfigKey, QuotaScope};
-use muster_core::ids::ServiceKey;
 use muster_core::persist::{Row, RowChange, RowKey};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -334,7 +334,7 @@ fn is_empty(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::service::ClusterSettings;
+    use muster_core::model::service::ClusterSettings;
 
     const SERVICE: &str = r#"{"kind":"service","namespace":"public","group":"G","service":"s","value":{}}"#;
 

@@ -206,7 +206,7 @@ fn propose_error(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::ids::ServiceKey;
+    use muster_core::base::ids::ServiceKey;
     use muster_core::persist::Command;
 
     fn proposal(bytes: usize) -> Proposal {

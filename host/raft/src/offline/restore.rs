@@ -13,7 +13,7 @@ use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, put_meta};
 use crate::storage::rows::encoded;
 use crate::types::{LeaderId, LogId, Vote};
-use muster_core::host_drain::HostDrain;
+use muster_core::model::host_drain::HostDrain;
 use muster_core::persist::{Row, RowChange, RowKey, StoredRecord};
 use muster_core::primary::PrimaryRecord;
 use muster_core::{Overlay, ServiceKey};

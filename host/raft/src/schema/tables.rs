@@ -13,11 +13,11 @@
 //! another, and a service's rows of one kind are adjacent. Numbers are eight bytes, big-endian.
 
 use muster_core::access::AccessKey;
-use muster_core::audit::AuditLogKind;
+use muster_core::access::audit::AuditLogKind;
+use muster_core::base::ids::ServiceKey;
 use muster_core::config::{ConfigKey, QuotaScope};
-use muster_core::ids::ServiceKey;
 use muster_core::persist::RowKey;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use redb::TableDefinition;
 use std::borrow::Cow;
 use std::ops::{Range, RangeFrom};

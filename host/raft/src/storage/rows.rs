@@ -10,8 +10,8 @@ use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{decode, encode};
 use crate::storage::write_back::{AppliedRows, DirtyRows, RowLayer};
+use muster_core::base::ids::ServiceKey;
 use muster_core::config::ConfigKey;
-use muster_core::ids::ServiceKey;
 use muster_core::persist::{
     Command, MAX_COMMAND_LEVEL, MIN_COMMAND_LEVEL, Reply, Row, RowChange, RowKey, Rows, apply,
 };

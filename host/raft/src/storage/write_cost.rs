@@ -5,8 +5,8 @@ use crate::storage::rows::{LatestRows, encoded};
 use crate::types::inner_command;
 use muster_core::access::AccessCommand;
 use muster_core::config::{ConfigOp, NamespaceOp, ProposalOutcome};
-use muster_core::instance::{Metadata, Overlay, is_check_result_key};
 use muster_core::migration::MigrationChange;
+use muster_core::model::instance::{Metadata, Overlay, is_check_result_key};
 use muster_core::persist::{
     CHUNK_PAGE, ChangeCommand, Command, MetadataEdit, RowChange, RowKey, UploadOp, apply,
 };

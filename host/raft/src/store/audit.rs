@@ -10,7 +10,7 @@ use crate::store::read::GetError;
 use crate::types::EncodedCommand;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
-use muster_core::audit::{AuditActor, AuditEntry, AuditLogKind, HEALTH_CHECK_ACTOR, ResourceChange};
+use muster_core::access::audit::{AuditActor, AuditEntry, AuditLogKind, HEALTH_CHECK_ACTOR, ResourceChange};
 use muster_core::persist::{AuditedCommand, Command, Row, RowChange, RowKey, describe};
 use redb::ReadableTable;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Trims the audit logs on the leader, so that one user's changes do not evict those of the others.
 
 use crate::store::{Store, StoreInner};
-use muster_core::audit::AuditLogKind;
+use muster_core::access::audit::AuditLogKind;
 use muster_core::persist::{AuditUsage, Command, Row, range_key};
 use std::error::Error;
 use std::sync::Weak;

@@ -2,7 +2,7 @@
 
 use crate::support::{Node, options};
 use muster_core::Millis;
-use muster_core::audit::{AuditActor, AuditLogKind};
+use muster_core::access::audit::{AuditActor, AuditLogKind};
 use muster_raft::{AuditContext, RaftOptions, Store};
 use std::time::Duration;
 

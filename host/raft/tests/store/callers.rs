@@ -2,8 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "a test spawns its own tasks and waits for them")]
 
 use crate::support::{Node, model, one_of_each, options, register, service};
+use muster_core::model::service::ServiceMetadata;
 use muster_core::persist::{Command, Reply};
-use muster_core::service::ServiceMetadata;
 use muster_raft::{ProposeError, RaftOptions, RaftRole, Store};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,9 +4,9 @@
 
 use crate::support::{Node, options, service};
 use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5};
-use muster_core::instance::Metadata;
+use muster_core::model::instance::Metadata;
+use muster_core::model::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::persist::{Command, HealthTransition, MemoryRows, MetadataEdit, Reply, Row, RowKey};
-use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::{Instance, Millis, Overlay};
 use muster_raft::RaftOptions;
 use proptest::collection::vec;

@@ -3,7 +3,7 @@
 
 use crate::files::{damaged_copies, populated_file, snapshot_of};
 use crate::support::{NoFiles, Node, model, one_of_each, options, register, service};
-use muster_core::host_drain::HostDrain;
+use muster_core::model::host_drain::HostDrain;
 use muster_core::persist::{Command, Row};
 use muster_core::{Millis, Overlay};
 use muster_raft::backup::BackupReader;

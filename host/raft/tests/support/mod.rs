@@ -1,22 +1,22 @@
 //! Shared helpers of the store's tests.
 #![allow(dead_code, reason = "each test binary uses only some helpers")]
 
+use muster_core::access::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
 use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
-use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
-use muster_core::check_binding::BindingScope;
-use muster_core::check_state::{CheckUpdate, Finding};
+use muster_core::checks::check_binding::BindingScope;
 use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
 };
-use muster_core::host_drain::HostDrain;
 use muster_core::migration::{ItemRecord, KeyedMd5, LinkFindings, MigrationChange, MigrationSide};
+use muster_core::model::host_drain::HostDrain;
+use muster_core::model::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::persist::{
     AuditedCommand, ChangeCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange,
     RowKey,
 };
-use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::sites::{Evacuation, EvacuationScope};
+use muster_core::verdicts::check_state::{CheckUpdate, Finding};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use muster_raft::backup::FileChunk;
 use muster_raft::offline::RestoreObserver;

@@ -8,7 +8,7 @@ use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
-use muster_core::plugin::Selection;
+use muster_core::verdicts::plugin::Selection;
 use muster_rollout::plugin_failures::{FailureKind, FailureSubject};
 use muster_settings::FilterPolicy;
 use muster_wasm::{FilterCall, PluginError, PushFilter, SnapshotCandidates, SubscriberReads};

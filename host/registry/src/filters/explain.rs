@@ -5,7 +5,7 @@ use super::evaluate::FilterResult;
 use super::subscribers::SubscriberInfo;
 use ipnet::IpNet;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use muster_settings::FilterPolicy;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{FilterBinder, PushFilters};
 use crate::naming::NamingError;
 use muster_core::naming::{InstanceQuery, Subscription};
-use muster_core::plugin::{PluginKind, Selection, Settings};
+use muster_core::verdicts::plugin::{PluginKind, Selection, Settings};
 use muster_core::{ClientId, Instance};
 use muster_protocols::grpc::GrpcServer;
 use muster_rollout::CallInput;

@@ -3,8 +3,8 @@
 use crate::catalog::SearchError;
 use crate::lists::NotCurrent;
 use crate::naming::{NamingError, WriteError};
+use muster_core::model::validate;
 use muster_core::naming::{QuotaExceeded, RegisterError};
-use muster_core::validate;
 use muster_protocols::grpc::{GrpcFailure, HandlerError, codes};
 use muster_protocols::incident::incident;
 

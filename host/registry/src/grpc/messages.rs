@@ -25,7 +25,7 @@ macro_rules! service_request {
         impl $name {
             /// Returns the service key. A grouped name is split; a blank namespace or group gets its default.
             pub(super) fn key(&self) -> ServiceKey {
-                match muster_core::ids::split_grouped(&self.service_name) {
+                match muster_core::base::ids::split_grouped(&self.service_name) {
                     Some(_) => ServiceKey::from_grouped(&self.namespace, &self.service_name),
                     None => ServiceKey::new(&self.namespace, &self.group_name, &self.service_name),
                 }
@@ -89,7 +89,7 @@ impl InstanceBody {
     /// Returns the instance, or `None` if the port is out of range. A negative weight counts as 0.
     pub(super) fn instance(&self) -> Option<Instance> {
         Some(Instance {
-            cluster: muster_core::ids::cluster(self.cluster_name.trim()),
+            cluster: muster_core::base::ids::cluster(self.cluster_name.trim()),
             weight: if self.weight > 0.0 { self.weight } else { 0.0 },
             healthy: self.healthy,
             enabled: self.enabled,

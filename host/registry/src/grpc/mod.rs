@@ -19,8 +19,8 @@ use fuzzy::FuzzyWatches;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::ResourceKind;
+use muster_core::model::switches::Switches;
 use muster_core::naming::ParamLimits;
-use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::grpc::{
     ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer, ResourceUse, UsedResource,

@@ -5,9 +5,9 @@ use super::messages::{InstanceBody, InstanceRequest, QueryRequest, SubscribeRequ
 use super::{GrpcNaming, client};
 use crate::filters::SubscriberInfo;
 use crate::json;
-use muster_core::name_rules::NameRules;
+use muster_core::model::name_rules::NameRules;
 use muster_core::naming::{ParamLimits, Subscription};
-use muster_core::{Instance, ServiceKey, validate};
+use muster_core::{Instance, ServiceKey, model::validate};
 use muster_protocols::grpc::{Connection, GrpcContext, GrpcFailure, GrpcResult, HandlerError, codes};
 use serde::Serialize;
 use std::sync::Arc;

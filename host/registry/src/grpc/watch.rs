@@ -5,7 +5,7 @@ use super::fuzzy::{WatchMessage, WatchStatus};
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use muster_core::access::ResourceKind;
-use muster_core::fuzzy::FuzzyPattern;
+use muster_core::model::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::fuzzy::{WatchRequest, too_many_matches, too_many_patterns};
 use muster_protocols::grpc::{
     Connection, EmptyBody, EncodedMessage, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes,

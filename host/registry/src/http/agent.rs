@@ -1,6 +1,6 @@
 //! Derives a client's support for UDP pushes from its user agent.
 
-use muster_core::switches::Switches;
+use muster_core::model::switches::Switches;
 
 /// User agent prefix of Nacos servers.
 pub(crate) const SERVER_PREFIX: &str = "Nacos-Server";

@@ -7,10 +7,10 @@ use crate::lists::NotCurrent;
 use crate::naming::{NamingError, PublishedServices, WriteError};
 use muster_api::reasons::ErrorReason;
 use muster_core::ServiceKey;
-use muster_core::check_timing::InvalidTiming;
+use muster_core::checks::check_timing::InvalidTiming;
+use muster_core::model::service::SelectorError;
+use muster_core::model::validate::InvalidInstance;
 use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
-use muster_core::service::SelectorError;
-use muster_core::validate::InvalidInstance;
 
 /// Fails if an address in a service is that of another site's copy, which only that site can change.
 pub(crate) fn refuse_site_copy(

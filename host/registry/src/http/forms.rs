@@ -9,11 +9,11 @@ use super::errors::{invalid_instance, invalid_selector, over_quota};
 use super::params::BoolSyntax;
 use super::router::ApiVersion;
 use crate::json;
-use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, ServiceKey, split_grouped};
-use muster_core::instance::{Instance, Metadata};
+use muster_core::base::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, ServiceKey, split_grouped};
+use muster_core::model::instance::{Instance, Metadata};
+use muster_core::model::service::{Selector, SelectorError};
+use muster_core::model::validate;
 use muster_core::naming::Heartbeat;
-use muster_core::service::{Selector, SelectorError};
-use muster_core::validate;
 use muster_protocols::lenient::{LenientNumber, LenientString};
 use serde::{Deserialize, Deserializer};
 use std::collections::HashSet;
@@ -59,7 +59,7 @@ fn bad_name(reason: &str) -> ApiError {
 
 /// Returns `namespaceId`, or `public` if it is blank.
 pub(crate) fn namespace<'s>(call: &'s Call<'_>) -> &'s str {
-    call.params.or("namespaceId", muster_core::ids::PUBLIC)
+    call.params.or("namespaceId", muster_core::base::ids::PUBLIC)
 }
 
 /// Returns `clusterName` or `cluster`, or `DEFAULT` if both are blank.
@@ -106,7 +106,7 @@ pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiErr
     let (ip, port) = address(call)?;
     let weight = weight(call)?.unwrap_or(1.0);
     let instance = Instance {
-        cluster: muster_core::ids::cluster(cluster(call)),
+        cluster: muster_core::base::ids::cluster(cluster(call)),
         weight,
         healthy: call.params.flag("healthy", call.bool_syntax())?.unwrap_or(true),
         enabled: enabled(call)?.unwrap_or(true),

@@ -10,10 +10,10 @@ use crate::naming::NamingHandle;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use muster_base::status::{NodeStatus, ServerStatus};
-use muster_core::ids::{ServiceKey, split_grouped};
-use muster_core::name_rules::NameRules;
-use muster_core::switches::Switches;
-use muster_core::validate::{self, InvalidParam};
+use muster_core::base::ids::{ServiceKey, split_grouped};
+use muster_core::model::name_rules::NameRules;
+use muster_core::model::switches::Switches;
+use muster_core::model::validate::{self, InvalidParam};
 use muster_protocols::http::{HttpRequest, RequestFilter, agent};
 use std::sync::Arc;
 

@@ -4,9 +4,9 @@ use super::call::Call;
 use super::error::ApiError;
 use super::ops::{catch_up, done};
 use super::survey::states;
-use muster_core::ids::ServiceKey;
-use muster_core::retirement::CLOCK_MARGIN;
-use muster_core::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, ServiceMetadata};
+use muster_core::base::ids::ServiceKey;
+use muster_core::model::retirement::CLOCK_MARGIN;
+use muster_core::model::service::{KEY_EMPTY_BY, KEY_MAY_BE_EMPTY, ServiceMetadata};
 use muster_protocols::http::HttpResult;
 use std::collections::BTreeMap;
 

@@ -16,7 +16,7 @@ use super::{forms, long_reply};
 use crate::wire::Hosts;
 use muster_cluster::Aggregated;
 use muster_core::access::ResourceKind;
-use muster_core::ids::ClientId;
+use muster_core::base::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::{async_handler, fast_path_handler};
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! JSON shapes that several endpoints share.
 
 use muster_api::naming::HealthChecker;
-use muster_core::instance::{Instance, Metadata};
+use muster_core::model::instance::{Instance, Metadata};
+use muster_core::model::service::ClusterSettings;
 use muster_core::naming::Subscription;
-use muster_core::service::ClusterSettings;
 use muster_core::{ClientId, ServiceKey};
 use serde::Serialize;
 
@@ -134,7 +134,7 @@ pub(crate) struct PageView<T> {
 mod tests {
     use super::*;
     use muster_api::naming::ServiceSelector;
-    use muster_core::service::Selector;
+    use muster_core::model::service::Selector;
     use serde_json::json;
 
     #[test]

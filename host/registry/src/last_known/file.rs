@@ -10,8 +10,8 @@
 use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
 use muster_core::Listed;
+use muster_core::base::ids::{ServiceKeySet, ServiceMap};
 use muster_core::events::SharedOutages;
-use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;

@@ -5,7 +5,7 @@
 //! Every service also has the name `SLUG-HASH`, for when those forms are invalid or shared.
 
 use muster_core::ServiceKey;
-use muster_core::ids::PUBLIC;
+use muster_core::base::ids::PUBLIC;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeSet, HashMap};
 

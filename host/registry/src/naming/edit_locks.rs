@@ -1,7 +1,7 @@
 //! Serialises edits of a service that are checked against a limit before they are proposed.
 
 use muster_core::ServiceKey;
-use muster_core::ids::PassThroughHasher;
+use muster_core::base::ids::PassThroughHasher;
 use std::hash::{BuildHasher, BuildHasherDefault};
 use tokio::sync::{Mutex, MutexGuard};
 

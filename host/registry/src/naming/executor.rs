@@ -222,9 +222,9 @@ mod tests {
     use crate::naming::{PublishedServices, queues, start};
     use muster_base::tasks::Tasks;
     use muster_core::cluster::NodeId;
+    use muster_core::model::service::ServiceMetadata;
     use muster_core::naming::NamingOptions;
     use muster_core::persist::{Row, RowChange, RowKey};
-    use muster_core::service::ServiceMetadata;
     use muster_core::{ClientId, Instance, ServiceKey};
     use muster_rollout::desired_state::DesiredPlugins;
     use std::panic::{AssertUnwindSafe, catch_unwind};

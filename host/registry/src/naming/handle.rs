@@ -8,14 +8,14 @@ use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use muster_base::histogram::DurationHistogram;
 use muster_core::cluster::NodeId;
+use muster_core::model::service::{ClusterSettings, ServiceMetadata};
+use muster_core::model::switches::{SwitchError, Switches};
 use muster_core::naming::{
     DeleteServiceError, Heartbeat, HeartbeatReply, Naming, OverrideField, ProbeReport, QuotaExceeded,
     RegisterError, Subscription, TargetId,
 };
 use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
 use muster_core::persist::{Command, HealthTransition, MetadataEdit};
-use muster_core::service::{ClusterSettings, ServiceMetadata};
-use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use muster_raft::{LeaderTerm, ProposeError, Store};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use muster_api::members::RefusedRegistration;
 use muster_core::ServiceKey;
-use muster_core::validate::truncate_label;
+use muster_core::model::validate::truncate_label;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -3,9 +3,9 @@
 //! Only the latest snapshot of each service is kept, so the naming loop pays one map entry per change, and a
 //! slow reader costs no more memory than a fast one.
 
+use muster_core::base::ids::ServiceMap;
 use muster_core::events::ServiceUpdate;
-use muster_core::ids::ServiceMap;
-use muster_core::instance::Cause;
+use muster_core::model::instance::Cause;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Instance, ServiceKey};
 use parking_lot::{Mutex, MutexGuard};

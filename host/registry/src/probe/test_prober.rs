@@ -2,10 +2,10 @@
 
 use super::{ProbeContext, ProbeRunner};
 use muster_core::Millis;
+use muster_core::base::targets::TargetAllowList;
+use muster_core::model::service::CheckerSettings;
 use muster_core::naming::ProbeReport;
-use muster_core::plugin::Target;
-use muster_core::service::CheckerSettings;
-use muster_core::targets::TargetAllowList;
+use muster_core::verdicts::plugin::Target;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use std::sync::Arc;

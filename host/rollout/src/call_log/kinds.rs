@@ -6,8 +6,8 @@ use crate::call_result::{delivery_kind, selection_kind};
 use muster_core::Instance;
 use muster_core::config::{ValidatorFinding, ValidatorInput};
 use muster_core::naming::ProbeJob;
-use muster_core::plugin::{Descriptor, Outcome, Selection, Settings, Verdict};
 use muster_core::rollout::published_facts;
+use muster_core::verdicts::plugin::{Descriptor, Outcome, Selection, Settings, Verdict};
 use muster_wasm::{
     CheckCall, Delivery, FilterCall, FilterSubscriber, HookEvent, LookupCall, PluginError, PluginVersion,
     SimulatedReceiver, SubscriberReads,

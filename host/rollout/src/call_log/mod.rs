@@ -5,8 +5,8 @@ mod kinds;
 mod recent;
 
 use crate::call_input::CallInput;
-use muster_core::plugin::{Outcome, Settings};
 use muster_core::rollout::fingerprint;
+use muster_core::verdicts::plugin::{Outcome, Settings};
 use muster_wasm::PluginError;
 use parking_lot::Mutex;
 use recent::RecentCalls;
@@ -206,7 +206,7 @@ fn without_digits(text: &str) -> String {
 mod tests {
     use super::*;
     use muster_core::config::{ConfigKey, ConfigType, ValidatorFinding, ValidatorInput};
-    use muster_core::plugin::Descriptor;
+    use muster_core::verdicts::plugin::Descriptor;
     use muster_wasm::SimulatedReceiver;
 
     /// Returns whether a failure is kept.

@@ -9,8 +9,8 @@ use muster_api::plugins::{
 };
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::persist::Command;
-use muster_core::plugin::{PluginKind, SettingKind};
 use muster_core::rollout::{ClusterGrants, PluginOp};
+use muster_core::verdicts::plugin::{PluginKind, SettingKind};
 use muster_protocols::http::{ApiError, HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
 use muster_wasm::{ManifestLimits, PluginLimitCaps, effective_hosts};

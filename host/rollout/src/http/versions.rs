@@ -11,7 +11,7 @@ use muster_api::plugins::{
     QuarantinePlugin, RemovePlugin, RollBackPlugin, WithdrawPluginVersion,
 };
 use muster_core::access::{ResourceKind, ResourceRef};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_protocols::http::{ApiError, HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
 use muster_raft::ProposeError;

@@ -11,8 +11,8 @@
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
 use crate::plugins::{self, PluginComponent, PluginFileError, PluginIdentity, PluginsError};
 use crate::version_store::{PluginEntry, PluginStore};
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::PluginDigests;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_settings::Settings;
 use muster_trust::{TrustError, TrustPolicy, sha256};
 use muster_wasm::PluginHost;

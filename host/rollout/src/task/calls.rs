@@ -5,7 +5,7 @@ use super::RolloutTask;
 use crate::call_input::CallInput;
 use crate::call_log::KeptCall;
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use std::sync::Arc;
 use std::{fs, io};
 

@@ -6,8 +6,8 @@ use crate::plugins::PluginIdentity;
 use crate::selection::named_plugins;
 use crate::status::PluginPresence;
 use muster_core::Millis;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::DesiredPlugin;
+use muster_core::verdicts::plugin::PluginKind;
 
 /// Intervals between two searches for a plugin's users, each of which reads all services.
 const USAGE_INTERVAL: Millis = Millis::from_secs(10);

@@ -7,7 +7,7 @@ use crate::handle::ReplySender;
 use crate::plugins::PluginIdentity;
 use crate::registry::RolloutRegistry;
 use muster_core::Millis;
-use muster_core::audit::AuditActor;
+use muster_core::access::audit::AuditActor;
 use muster_core::persist::Command;
 use muster_core::rollout::{PluginOp, RowProposal, VersionOp};
 use muster_raft::{AuditContext, ProposeError, Store};

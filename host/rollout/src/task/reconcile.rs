@@ -6,10 +6,10 @@ use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::report::member_name;
 use crate::status::MembersView;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     DesiredPlugin, FetchPolicy, MemberStep, MemberVersions, Obstacle, PluginDigests, RolloutStage, TrialRole,
 };
+use muster_core::verdicts::plugin::PluginKind;
 use muster_raft::RaftRole;
 use std::collections::BTreeSet;
 

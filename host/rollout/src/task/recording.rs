@@ -7,7 +7,7 @@ use crate::history::{
 };
 use crate::plugins::PluginIdentity;
 use muster_core::Millis;
-use muster_core::audit::AuditActor;
+use muster_core::access::audit::AuditActor;
 use muster_core::rollout::{DesiredPlugin, PluginDigests, RolloutStage, RolloutStats, TrialRole, VersionId};
 
 /// Maximum number of installations whose operator is remembered. A refused one never starts a rollout.

@@ -10,11 +10,11 @@ use crate::call_result::failure_text;
 use crate::plugins::PluginIdentity;
 use arc_swap::ArcSwap;
 use muster_core::naming::TargetId;
-use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     CallEffect, CallFailure, ComparisonOutcome, Difference, Evidence, ObservedCall, RolloutLimits,
     RolloutStats, fingerprint, merge_differences,
 };
+use muster_core::verdicts::plugin::PluginKind;
 use muster_wasm::{PluginError, PluginMeter, PluginVersion};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use muster_access::AccessControl;
 use muster_api::import::{BatchResults, ClusterIdentity, GetClusterId, ImportBatch, MAX_PLANNED_SCOPES};
 use muster_api::import_items::{AccessItem, ConfigItem};
 use muster_config::{ConfigService, PublishError};
-use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::import::{ImportResult, ImportStatus};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};

@@ -8,8 +8,8 @@ use muster_api::migration::{
 use muster_base::clock::Clock;
 use muster_config::{ConfigService, PublishError};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::base::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::config::canonical_namespace;
-use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::migration::{ItemRecord, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange};
 use muster_core::persist::Command;
 use muster_core::persist::outcome::MigrationOutcome;

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 const SERVICES_TIMEOUT: Duration = Duration::from_secs(4);
 use muster_core::ServiceKey;
 use muster_core::access::Action;
-use muster_core::host_drain::HostDrain;
+use muster_core::model::host_drain::HostDrain;
 use muster_core::naming::ServiceSnapshot;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use muster_cluster::{MemberClient, MemberList, MemberRoster};
 use muster_config::ConfigService;
 use muster_config::grpc::ConfigGrpcService;
 use muster_core::cluster::NodeId;
-use muster_core::switches::Switches;
+use muster_core::model::switches::Switches;
 use muster_dns::DnsResponder;
 use muster_lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};

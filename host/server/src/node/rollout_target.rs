@@ -2,9 +2,9 @@
 
 use futures_util::future::BoxFuture;
 use muster_cluster::MemberList;
-use muster_core::health::CheckRules;
+use muster_core::checks::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
-use muster_core::plugin::{PluginKind, Settings};
+use muster_core::verdicts::plugin::{PluginKind, Settings};
 use muster_lookup::ActiveLookup;
 use muster_protocols::grpc::GrpcServer;
 use muster_registry::filters::{FilterBinder, current_calls};

@@ -14,7 +14,7 @@ use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, MemberList, Psk};
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::Fitness;
-use muster_core::name_rules::NameRules;
+use muster_core::model::name_rules::NameRules;
 use muster_core::naming::{Naming, NamingOptions};
 use muster_lookup::{
     LookupHandle, LookupNode, LookupOptions, LookupSchedule, LookupTask, PluginSource, PluginSourceFactory,
@@ -335,7 +335,10 @@ pub(super) async fn start_naming(
     inputs: NamingInputs,
 ) -> Result<(), OpenError> {
     // The tests of this crate share a process, and so cannot set the key first.
-    assert!(cfg!(test) || muster_core::hash::has_key(), "call `hash::set_key` before anything is hashed");
+    assert!(
+        cfg!(test) || muster_core::base::hash::has_key(),
+        "call `hash::set_key` before anything is hashed"
+    );
     let NamingInputs { rows, inbox, executors, member, fitness } = inputs;
     let options = NamingOptions {
         probe_limits: settings.probe_limits(),

@@ -1,5 +1,5 @@
 use super::*;
-use muster_core::targets::TargetAllowList;
+use muster_core::base::targets::TargetAllowList;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 use muster_config::{ConfigService, ValidatorPlugins};
 use muster_core::config::{ConfigKey, ValidatorBinding, ValidatorFinding, ValidatorInput};
-use muster_core::plugin::PluginKind::ConfigValidator;
+use muster_core::verdicts::plugin::PluginKind::ConfigValidator;
 use muster_rollout::{ActiveTrials, RolloutConfigs};
 use muster_settings::CurrentSettings;
 use muster_wasm::{PluginHost, PluginVersion};

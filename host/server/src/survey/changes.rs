@@ -4,9 +4,9 @@
 use muster_access::audit_object;
 use muster_base::clock::Clock;
 use muster_core::Millis;
-use muster_core::audit::{AuditEntry, AuditLogKind, ResourceChange};
+use muster_core::access::audit::{AuditEntry, AuditLogKind, ResourceChange};
+use muster_core::checks::health::CheckRules;
 use muster_core::config::{ConfigKey, HistoryOp, HistoryRecord};
-use muster_core::health::CheckRules;
 use muster_core::incidents::{ChangeHistory, ChangeKind, PrecedingChange};
 use muster_protocols::http::error::ApiError;
 use muster_raft::{GetError, Store};

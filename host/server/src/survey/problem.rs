@@ -4,7 +4,7 @@ use muster_api::overview::{self as api, ProblemCode as Code, Severity};
 use muster_api::views::ServiceSummary;
 use muster_core::Millis;
 use muster_core::cluster::quorum::Quorum;
-use muster_core::concern::ConcernKind;
+use muster_core::verdicts::concern::ConcernKind;
 use std::cmp::Reverse;
 
 /// The effect of a problem on the cluster as a whole.

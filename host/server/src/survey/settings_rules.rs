@@ -5,8 +5,8 @@ use muster_access::AccessControl;
 use muster_api::members::CodedFinding;
 use muster_api::sites::SiteStatus;
 use muster_config::ConfigService;
-use muster_core::scope::{RuleScope, ScopeTarget};
-use muster_core::unmatched::{Inventory, Unmatched};
+use muster_core::base::scope::{RuleScope, ScopeTarget};
+use muster_core::views::unmatched::{Inventory, Unmatched};
 use muster_registry::filters::FilterBinder;
 use muster_settings::CurrentSettings;
 

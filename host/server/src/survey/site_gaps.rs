@@ -1,10 +1,10 @@
-//! Compares the own services with the copies of each site. See `muster_core::site_views`.
+//! Compares the own services with the copies of each site. See `muster_core::views::sites`.
 
 use muster_api::members::CodedFinding;
 use muster_api::site_gaps::SiteGaps;
 use muster_api::sites::SiteStatus;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::site_views::{ServiceEndpoints, find_gaps};
+use muster_core::views::sites::{ServiceEndpoints, find_gaps};
 use muster_settings::SiteSettings;
 use std::sync::Arc;
 

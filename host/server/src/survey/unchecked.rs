@@ -1,12 +1,12 @@
 //! Asks the members for the checks that give no verdicts, and publishes the events.
 //!
-//! The rules are in [`muster_core::unchecked`].
+//! The rules are in [`muster_core::cluster::unchecked`].
 
 use muster_base::tasks::Tasks;
 use muster_cluster::{RequestHandlers, RequestKind};
 use muster_core::ServiceKey;
+use muster_core::cluster::unchecked::{UncheckedReport, UncheckedService, UncheckedTracker};
 use muster_core::events::{Counts, Event, EventKind, Reason, Subject};
-use muster_core::unchecked::{UncheckedReport, UncheckedService, UncheckedTracker};
 use muster_events::Events;
 use muster_registry::http::NamingApi;
 use muster_registry::naming::NamingHandle;

@@ -16,7 +16,7 @@ use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{PrefixCall, PrefixReply};
 use crate::trace::json::TraceBytes;
 use crate::trace::{HostCallSource, TraceTape};
-use muster_core::plugin::{SettingError, Settings};
+use muster_core::verdicts::plugin::{SettingError, Settings};
 use serde_json::json;
 use std::{
     io,

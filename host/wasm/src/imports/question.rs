@@ -5,7 +5,7 @@ use crate::bindings::since_v0_1_8::question::{self, Host};
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::guest_settings;
 use crate::sandbox::guest_state::GuestState;
-use muster_core::plugin::Target;
+use muster_core::verdicts::plugin::Target;
 use std::sync::Arc;
 
 impl Host for GuestState {

@@ -5,7 +5,7 @@
 //! redacted.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use muster_core::plugin::{Descriptor, Settings};
+use muster_core::verdicts::plugin::{Descriptor, Settings};
 use std::collections::BTreeSet;
 
 /// Minimum length of a secret that is redacted from responses and messages. Shorter ones would match too much

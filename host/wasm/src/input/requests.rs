@@ -7,7 +7,7 @@ use crate::net::target::TargetAddresses;
 use muster_core::{
     Millis, ServiceKey,
     events::{Event, EventKind},
-    plugin::{Descriptor, Settings, Target},
+    verdicts::plugin::{Descriptor, Settings, Target},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -5,7 +5,7 @@
 //! secret in an unknown encoding, but it has the secret anyway.
 
 use crate::input::redaction::{MIN_REDACTED_LEN, SecretRedactor};
-use muster_core::plugin::{Descriptor, Settings};
+use muster_core::verdicts::plugin::{Descriptor, Settings};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock},
@@ -142,7 +142,7 @@ fn reference(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::{SettingKind, SettingSpec};
+    use muster_core::verdicts::plugin::{SettingKind, SettingSpec};
 
     fn descriptor() -> Descriptor {
         let spec = |key: &str, kind| SettingSpec {

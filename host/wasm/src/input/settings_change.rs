@@ -1,6 +1,6 @@
 //! A request's changes to the settings of a check. Rules for new values never apply to stored ones.
 
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use std::collections::BTreeSet;
 
 /// The occasion of a validation. The default is that of settings that are in use already.

@@ -14,7 +14,7 @@ use crate::sanitize;
 use crate::trace::TraceTape;
 use muster_core::{
     Millis,
-    plugin::{FoundMember, LookupResponse},
+    verdicts::plugin::{FoundMember, LookupResponse},
 };
 use std::sync::Arc;
 use wasmtime::Store;

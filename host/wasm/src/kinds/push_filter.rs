@@ -17,7 +17,7 @@ use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
-    plugin::{Descriptor, Selection, SettingError, Settings},
+    verdicts::plugin::{Descriptor, Selection, SettingError, Settings},
 };
 use std::sync::Arc;
 use wasmtime::{Store, component::Resource};

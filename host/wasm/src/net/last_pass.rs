@@ -5,7 +5,7 @@
 //! apart. Another server may have it by now, so only its port is probed, and it can only fail.
 
 use super::connection::{ConnectMode, is_local_shortage, reach};
-use muster_core::network::parse_ip_literal;
+use muster_core::base::network::parse_ip_literal;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;

@@ -3,9 +3,9 @@
 use super::last_pass;
 use crate::sanitize::one_line;
 use muster_client::resolver::{ResolveError, resolve};
-use muster_core::network;
-use muster_core::plugin::{Outcome, Verdict};
-use muster_core::targets::{TargetAllowList, TargetDenied};
+use muster_core::base::network;
+use muster_core::base::targets::{TargetAllowList, TargetDenied};
+use muster_core::verdicts::plugin::{Outcome, Verdict};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use crate::net::egress::EgressPolicy;
 use crate::net::proxy::HttpProxy;
 use crate::net::route::TargetRoute;
 use crate::policy::operator_limits::CappedLimits;
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
 
 /// Resources that a call may access.

@@ -3,7 +3,7 @@
 use crate::LoadError;
 use crate::net::egress::HostRule;
 use muster_base::toml_hint;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Operator caps on a plugin's resource usage, which override its manifest.
 
 use crate::policy::manifest::PluginManifest;
-pub(crate) use muster_core::plugin::PluginLimitCaps;
+pub(crate) use muster_core::verdicts::plugin::PluginLimitCaps;
 
 /// A per-call limit that is reported when a call reaches it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(crate) fn apply_caps(caps: PluginLimitCaps, manifest: &mut PluginManifest) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::PluginKind;
+    use muster_core::verdicts::plugin::PluginKind;
     use std::time::Duration;
 
     #[test]

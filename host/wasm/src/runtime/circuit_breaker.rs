@@ -6,7 +6,7 @@
 
 use super::target_backoff::TargetBackoff;
 use muster_core::Millis;
-use muster_core::plugin::{Settings, Target};
+use muster_core::verdicts::plugin::{Settings, Target};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 

@@ -1,7 +1,7 @@
 //! The expiry of the client certificates that one health check uses.
 
 use muster_core::Millis;
-use muster_core::plugin::Target;
+use muster_core::verdicts::plugin::Target;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher as _;

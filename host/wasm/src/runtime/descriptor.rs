@@ -1,7 +1,7 @@
 //! Validation of a plugin's descriptor.
 
 use crate::bindings::since_v0_1_8::types;
-use muster_core::plugin::{Descriptor, SettingError, SettingKind, SettingSpec};
+use muster_core::verdicts::plugin::{Descriptor, SettingError, SettingKind, SettingSpec};
 use std::collections::BTreeSet;
 
 /// Maximum number of settings per plugin.

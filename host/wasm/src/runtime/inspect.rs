@@ -1,7 +1,7 @@
 //! Static inspection of a component.
 
 use crate::LoadError;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
 use std::ops::Range;

@@ -14,7 +14,7 @@ use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::linker;
 use crate::sandbox::world::LinkedWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
-use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
 use wasmtime::component::Component;
 
 /// Runs all checks that do not require compiling.

@@ -2,7 +2,7 @@
 
 use crate::PluginError;
 use muster_base::histogram::DurationHistogram;
-use muster_core::plugin::Outcome;
+use muster_core::verdicts::plugin::Outcome;
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicU64, Ordering},

@@ -20,7 +20,7 @@ use crate::sandbox::world::{Exports, LinkedWorld};
 use crate::{FaultKind, PluginError, QuarantineExtent};
 use muster_core::{
     Millis,
-    plugin::{Descriptor, PluginKind, Settings},
+    verdicts::plugin::{Descriptor, PluginKind, Settings},
 };
 use parking_lot::Mutex;
 use std::{

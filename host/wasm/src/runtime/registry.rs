@@ -6,7 +6,7 @@ use crate::runtime::inspect::ComponentInfo;
 use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use arc_swap::ArcSwap;
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::verdicts::plugin::{Descriptor, PluginKind};
 use parking_lot::{Mutex, RwLock};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{

@@ -10,7 +10,7 @@ use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::descriptor;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::HostInner;
-use muster_core::plugin::{SettingError, Settings};
+use muster_core::verdicts::plugin::{SettingError, Settings};
 use std::sync::Arc;
 
 /// Value that a guest sees instead of a secret.

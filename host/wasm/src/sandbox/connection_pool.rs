@@ -3,7 +3,7 @@
 
 use crate::input::requests::CheckCall;
 use crate::net::connection::TargetConnection;
-use muster_core::plugin::{Settings, Target};
+use muster_core::verdicts::plugin::{Settings, Target};
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::{

@@ -22,7 +22,7 @@ use crate::sandbox::wasi::{self, SocketDenial, SocketPolicy};
 use crate::sanitize;
 use crate::trace::json::TraceValue;
 use crate::trace::{CurrentTape, HostCallSource, InputEncoder, PendingTraceStep, TraceTape};
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 use std::{collections::BTreeSet, future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, time::Duration};

@@ -5,7 +5,7 @@ use crate::bindings::since_v0_1_8::{
 };
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::guest_state::GuestState;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use wasmtime::{
     Engine,
     component::{HasSelf, Linker},

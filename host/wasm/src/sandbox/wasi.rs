@@ -9,7 +9,7 @@ use crate::net::egress::{EgressPolicy, MissingRule};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::stderr::StderrCapture;
 use crate::trace::{CurrentTape, install_taped_sources};
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use parking_lot::Mutex;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};

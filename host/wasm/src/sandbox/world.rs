@@ -4,7 +4,7 @@ use crate::bindings::since_v0_1_8::{
     config_validator, event_hook, health_check, health_probe, member_lookup, push_filter, types,
 };
 use crate::sandbox::guest_state::GuestState;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use wasmtime::{Store, component::InstancePre};
 
 /// A component that is linked and type-checked, ready to instantiate.

@@ -1,7 +1,7 @@
 //! The trace file format, JSON Lines: a header, one line per host call, and an end line.
 
 use crate::input::requests::HookEvent;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use crate::report::Series;
 use crate::stats::{Round, alternate};
 use anyhow::Context as _;
 use bytes::Bytes;
-use muster_core::plugin::{Outcome, Settings, Target};
+use muster_core::verdicts::plugin::{Outcome, Settings, Target};
 use muster_wasm::{CheckCall, HealthCheck, PluginHost, PluginHostOptions, PluginManifest};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Fuzzes the reader of another site's listings, which also reads the saved copies.
 
-use muster_core::scope::{Names, Scope};
+use muster_core::base::scope::{Names, Scope};
 use muster_core::sites::{Listing, Site, SiteMapping, SiteService};
 use muster_core::{Millis, ServiceKey};
 use muster_fuzz::inputs::for_each_input;

@@ -135,11 +135,13 @@ impl Drill<'_> {
         };
         let have_outcome = || {
             let member_states = self.oracle.member_states();
-            faults.iter().flat_map(|fault| fault.outcomes(self.site)).try_for_each(|(member, member_state)| {
-                ensure(member_states[member] == member_state, || {
-                    format!("{} is not {member_state:?}: {member_states:?}", MEMBERS[member])
-                })
-            })
+            faults.iter().flat_map(|fault| fault.outcomes(self.site)).try_for_each(
+                |(member, member_state)| {
+                    ensure(member_states[member] == member_state, || {
+                        format!("{} is not {member_state:?}: {member_states:?}", MEMBERS[member])
+                    })
+                },
+            )
         };
         // The first round meets the faults as they take effect, and later ones when they have.
         std::thread::scope(|scope| {

@@ -8,7 +8,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::batch::MAX_BATCH_REQUESTS;
 use muster_api::naming::{ServiceChangeKind, ValidateServiceChange};
 use muster_command::service_client::{Request, ServiceClient};
-use muster_core::check_binding::MAX_CHECK_BINDINGS;
+use muster_core::checks::check_binding::MAX_CHECK_BINDINGS;
 use muster_settings::declaration::DeclaredService;
 use serde_json::json;
 use std::collections::BTreeMap;

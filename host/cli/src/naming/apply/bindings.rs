@@ -12,8 +12,8 @@ use muster_api::naming::{
     PlannedChecks,
 };
 use muster_core::ServiceKey;
-use muster_core::check_binding::BindingScope;
-use muster_core::service::ClusterSettings;
+use muster_core::checks::check_binding::BindingScope;
+use muster_core::model::service::ClusterSettings;
 use muster_settings::declaration::{DeclaredBinding, DeclaredService};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,7 +19,7 @@ use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use muster_api::naming::{MAX_COMPARISON_MILLIS, PlannedChecks, PlannedCluster};
 use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
-use muster_core::service::KEY_KEEP;
+use muster_core::model::service::KEY_KEEP;
 use muster_settings::MetadataOwner;
 use muster_settings::declaration::{self, Declarations, DeclaredService};
 use plan::Action;

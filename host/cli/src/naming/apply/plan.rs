@@ -2,8 +2,8 @@
 
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceContents, format_address, pairs};
 use muster_command::service_client::{Request, with_stored_metadata};
-use muster_core::facts;
-use muster_core::instance::KEY_WARNING;
+use muster_core::model::instance::KEY_WARNING;
+use muster_core::verdicts::facts;
 use muster_settings::declaration::{DeclaredInstance, DeclaredService};
 use serde::Serialize;
 use std::collections::{BTreeSet, HashMap};

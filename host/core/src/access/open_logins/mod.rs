@@ -6,7 +6,7 @@
 
 use super::known_login::KnownLogin;
 use super::provider::Identity;
-use crate::time::Millis;
+use crate::base::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

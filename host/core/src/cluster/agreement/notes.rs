@@ -1,7 +1,7 @@
 //! The state that a member reports to the others.
 
+use crate::base::time::Millis;
 use crate::cluster::NodeId;
-use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

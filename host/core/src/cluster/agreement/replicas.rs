@@ -5,10 +5,10 @@
 
 use super::notes::{Responder, most_common};
 use super::topic::{Observation, SETTLE_TIME, Topic};
+use crate::base::time::Millis;
 use crate::cluster::NodeId;
 use crate::cluster::lag::Backlog;
 use crate::cluster::ledger::BUCKETS;
-use crate::time::Millis;
 use std::collections::BTreeMap;
 
 /// The log entries that each member has not applied, although another has.

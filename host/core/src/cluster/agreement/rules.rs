@@ -2,8 +2,8 @@
 
 use super::notes::{Answer, ListedMember, Responder, Sample, most_common};
 use super::topic::{Observation, Topic};
+use crate::base::time::Millis;
 use crate::cluster::NodeId;
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum difference between clocks. Synchronised clocks stay far below it.

@@ -1,7 +1,7 @@
 use super::*;
+use crate::base::time::Millis;
 use crate::cluster::NodeId;
 use crate::cluster::ledger::BUCKETS;
-use crate::time::Millis;
 
 const DATE: Millis = Millis(1_800_000_000_000);
 

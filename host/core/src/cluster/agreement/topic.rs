@@ -1,6 +1,6 @@
 //! The subjects on which members can differ.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// Minimum duration of a difference. Anti-entropy runs twice in this time.
 pub const SETTLE_TIME: Millis = Millis::from_secs(10);

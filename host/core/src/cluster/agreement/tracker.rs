@@ -4,8 +4,8 @@ use super::notes::{Answer, Responder, Sample};
 use super::replicas::{Backlogs, BucketDifferences};
 use super::rules;
 use super::topic::Topic;
+use crate::base::time::Millis;
 use crate::cluster::NodeId;
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A lasting difference between a member and the others.

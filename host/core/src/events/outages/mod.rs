@@ -1,13 +1,13 @@
 //! Remembers which services lack a working instance, also after the registry has removed them.
 
-use crate::check_state::STARTUP_PERIOD;
-use crate::hash::HashMap;
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::base::hash::HashMap;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::retirement::Retirement;
 use crate::naming::{
     HealthCounts, OutageOutcome, OutageReport, ServiceOutage, ServiceSnapshot, ServiceState,
 };
-use crate::retirement::Retirement;
-use crate::time::Millis;
+use crate::verdicts::check_state::STARTUP_PERIOD;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 

@@ -1,17 +1,17 @@
 //! Lets a member that has no connection to the majority act on its own verdicts.
 //!
-//! It probes every instance, and corrects only [its own lists](crate::listed::OwnVerdicts). Nothing of that
-//! is proposed. Once it is fresh again, it probes the corrected instances anew, and those results take the
+//! It probes every instance, and corrects only [its own lists](crate::model::listed::OwnVerdicts).
+//! Nothing of that is proposed. Once it is fresh again, it probes the corrected instances anew, and those results take the
 //! usual way, with second opinions. Services with roles keep the rules for primaries instead.
 
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::listed::OwnHealth;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::checks::own_verdicts::OwnVerdicts;
+use crate::model::listed::OwnHealth;
 use crate::naming::{ProbeReport, TargetId};
-use crate::own_verdicts::OwnVerdicts;
-use crate::plugin::{Outcome, Verdict};
-use crate::roles;
-use crate::time::Millis;
+use crate::verdicts::plugin::{Outcome, Verdict};
+use crate::verdicts::roles;
 use std::collections::BTreeSet;
 
 /// The time after its return for which a member keeps a verdict that its probes repeat. The cluster commits

@@ -3,8 +3,8 @@
 //!
 //! They are kept apart from the publications, most of which have one instance and no room for a list.
 
-use crate::ids::{ClientId, ServiceKey, ServiceMap};
-use crate::instance::Instance;
+use crate::base::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::model::instance::Instance;
 use crate::naming::TargetId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Shares the slots of busy probes between services.
 
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::base::ids::{ServiceKey, ServiceMap};
 
 /// Counts the probes that occupy one of [`ProbeLimits::busy`](super::ProbeLimits::busy) slots.
 ///

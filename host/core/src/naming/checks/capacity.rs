@@ -4,7 +4,7 @@ use super::busy_slots::BusySlots;
 use super::fair_queue::FairQueue;
 use super::host_queue::HostQueues;
 use super::limits::ProbeLimits;
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
 use crate::naming::TargetId;
 use arcstr::ArcStr;
 

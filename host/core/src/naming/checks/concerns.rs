@@ -1,11 +1,11 @@
 //! Lists the targets of this member that have no verdicts, or a warning.
 
 use super::HealthChecks;
-use crate::concern::{Concern, ConcernKind};
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
-use crate::plugin::Outcome;
+use crate::verdicts::concern::{Concern, ConcernKind};
+use crate::verdicts::plugin::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 

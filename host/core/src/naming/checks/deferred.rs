@@ -4,9 +4,9 @@
 //! probed again as soon as the member is fresh, so that an election delays no verdict by another `fall`
 //! intervals.
 
+use crate::base::time::Millis;
 use crate::naming::TargetId;
-use crate::plugin::Outcome;
-use crate::time::Millis;
+use crate::verdicts::plugin::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

@@ -5,9 +5,9 @@
 //! member that responds so quickly can as well be asked again.
 
 use super::{HealthChecks, Subject, Timer};
+use crate::base::time::Millis;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
-use crate::time::Millis;
 
 impl HealthChecks {
     /// Sets the timer of a probe that has begun to wait, if its failure would make an instance unhealthy.

@@ -5,15 +5,15 @@
 
 use super::facts_state::FactValue;
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
-use crate::ids::ServiceKey;
-use crate::instance::Metadata;
-use crate::listed::FactMask;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Metadata;
+use crate::model::listed::FactMask;
+use crate::model::published_facts::PublishedFacts;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
-use crate::plugin::Outcome;
-use crate::published_facts::PublishedFacts;
-use crate::roles;
+use crate::verdicts::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
+use crate::verdicts::plugin::Outcome;
+use crate::verdicts::roles;
 use std::collections::BTreeMap;
 
 /// Maximum number of samples in [`FactSamples`].

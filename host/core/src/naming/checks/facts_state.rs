@@ -1,9 +1,9 @@
 //! Per-target state of published and exported facts.
 
-use crate::facts::{self, ChangeLimiter};
-use crate::instance::Metadata;
-use crate::listed::FactMask;
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::model::instance::Metadata;
+use crate::model::listed::FactMask;
+use crate::verdicts::facts::{self, ChangeLimiter};
 use std::collections::BTreeMap;
 
 /// Maximum number of label values that one fact of one target exports while it is checked here.

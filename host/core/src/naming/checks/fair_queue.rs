@@ -1,6 +1,6 @@
 //! A queue in which services take turns, so that a large one cannot starve the others.
 
-use crate::ids::{ServiceKey, ServiceMap};
+use crate::base::ids::{ServiceKey, ServiceMap};
 use std::collections::VecDeque;
 
 /// One first-in, first-out queue for each service, served round-robin.

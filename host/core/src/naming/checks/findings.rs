@@ -1,15 +1,15 @@
-//! Reports the verdicts that differ from an instance's [record](crate::check_state::CheckRecord).
+//! Reports the verdicts that differ from an instance's [record](crate::verdicts::check_state::CheckRecord).
 //!
 //! Every verdict is compared with the replicated state. So a steady instance causes no writes, and the next
 //! probe repeats a write that was lost.
 
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
-use crate::ids::ClientId;
-use crate::instance::{KEY_FAILED_BINDING, Overlay};
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
+use crate::model::instance::{KEY_FAILED_BINDING, Overlay};
 use crate::naming::TargetId;
-use crate::plugin::Verdict;
-use crate::time::Millis;
+use crate::verdicts::check_state::{CheckUpdate, Finding, NO_VERDICT_TIMEOUT, Revisions};
+use crate::verdicts::plugin::Verdict;
 
 impl HealthChecks {
     /// Returns the findings about ephemeral instances since the last call.

@@ -1,8 +1,8 @@
 //! An index of the targets whose probes would be equal.
 
-use crate::hash::HashMap;
+use crate::base::hash::HashMap;
+use crate::base::time::Millis;
 use crate::naming::{MAX_STEP_ITEMS, TargetId};
-use crate::time::Millis;
 use std::collections::BTreeSet;
 
 /// A hash of a target's client, namespace, check, address, probed port and timing.

@@ -1,7 +1,7 @@
 //! Recent verdicts of one target, run-length encoded so that a steady target needs one entry.
 
-use crate::plugin::{Outcome, Verdict};
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::verdicts::plugin::{Outcome, Verdict};
 
 /// Maximum number of streaks per target.
 pub const MAX_STREAKS: usize = 8;

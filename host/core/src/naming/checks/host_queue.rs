@@ -3,7 +3,7 @@
 //! A host at its limit is not visited until one of its probes ends, however long its queue. The others are
 //! served round-robin.
 
-use crate::hash::HashMap;
+use crate::base::hash::HashMap;
 use crate::naming::TargetId;
 use arcstr::ArcStr;
 use std::collections::VecDeque;

@@ -1,6 +1,6 @@
 //! Whether checks are late because they wait for other checks.
 
-use crate::time::Millis;
+use crate::base::time::Millis;
 
 /// A shorter delay is not reported. It occurs whenever many probes are due together.
 const MIN_DELAY: Millis = Millis::from_secs(2);

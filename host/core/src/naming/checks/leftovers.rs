@@ -5,9 +5,9 @@
 //! instance decides, so all list the same health while their rules differ.
 
 use super::{HealthChecks, Subject};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay};
-use crate::named_check::SelectedCheck;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::checks::named_check::SelectedCheck;
+use crate::model::instance::{Instance, KEY_WARNING, Metadata, Overlay};
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
 use std::cell::LazyCell;

@@ -10,13 +10,13 @@ use super::fair_queue::FairQueue;
 use super::limits::ProbeLimits;
 use super::probe::OpinionRequest;
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::audit;
+use crate::access::audit;
+use crate::base::time::Millis;
+use crate::checks::health;
 use crate::cluster::NodeId;
-use crate::health;
 use crate::naming::registry::{OptionalDeadline, Registry};
 use crate::naming::{Effect, ProbeJob, TargetId};
-use crate::plugin::Outcome;
-use crate::time::Millis;
+use crate::verdicts::plugin::Outcome;
 use std::collections::BTreeMap;
 
 /// Time beyond two check timeouts after which a request that was sent counts as lost, and may be repeated.

@@ -3,14 +3,14 @@
 
 use super::facts_state::Uncommitted;
 use super::{HealthChecks, Subject, Timer};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{KEY_WARNING, Metadata, Overlay};
-use crate::listed::FactMask;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::{KEY_WARNING, Metadata, Overlay};
+use crate::model::listed::FactMask;
 use crate::naming::TargetId;
 use crate::naming::registry::{Registry, ServiceView};
-use crate::plugin::{Outcome, Verdict};
-use crate::roles::{self, Role};
-use crate::time::Millis;
+use crate::verdicts::plugin::{Outcome, Verdict};
+use crate::verdicts::roles::{self, Role};
 
 /// Time that a change of facts has to commit. A commit normally takes milliseconds.
 const COMMIT_DEADLINE: Millis = Millis::from_secs(1);

@@ -4,9 +4,9 @@
 //! change that may enable its checks wakes it.
 
 use super::{HealthChecks, Timer};
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::naming::TargetId;
-use crate::time::Millis;
 
 impl HealthChecks {
     /// Parks a target whose timer has just fired.

@@ -4,12 +4,12 @@
 //! until its write has succeeded, so its age shows a backlog even while every write fails.
 
 use super::Subject;
-use crate::check_state::CheckUpdate;
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::instance::{KEY_FAILED_BINDING, Metadata};
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::instance::{KEY_FAILED_BINDING, Metadata};
 use crate::naming::TargetId;
 use crate::primary::RoleReport;
-use crate::time::Millis;
+use crate::verdicts::check_state::CheckUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 

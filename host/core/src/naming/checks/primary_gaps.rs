@@ -7,11 +7,11 @@
 
 use super::outdated_facts::CUT_OFF_GRACE;
 use super::{HealthChecks, Subject};
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::naming::TargetId;
 use crate::naming::registry::ServiceView;
 use crate::primary::{PrimaryRecord, Standing};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time after which the probes that follow a gap count as timed out, even if they have not started.

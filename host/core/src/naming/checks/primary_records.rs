@@ -3,14 +3,14 @@
 
 use super::primary_gaps::Surveys;
 use super::{HealthChecks, Subject};
-use crate::ids::{ClientId, ServiceKey, ServiceMap};
-use crate::instance::Instance;
-use crate::listed::{Listed, PrimaryRules};
+use crate::base::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
+use crate::model::listed::{Listed, PrimaryRules};
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
 use crate::persist::StoredRecord;
 use crate::primary::{ClaimWait, PrimaryRecord, RoleReport, ServerObservation, address_of};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

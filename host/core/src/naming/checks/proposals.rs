@@ -4,16 +4,16 @@ use super::HealthChecks;
 use super::leftovers::instance_with_id;
 use super::pending::{PendingHealth, PendingRow};
 use super::primary_records::passing_with_role;
-use crate::audit::{self, ResourceChange};
-use crate::check_state::{CheckUpdate, Revisions};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
+use crate::access::audit::{self, ResourceChange};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata, Overlay};
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::Registry;
 use crate::naming::writes::BackgroundWrite;
 use crate::persist::{Command, HealthTransition, MetadataEdit};
 use crate::primary::{PrimaryOp, PrimaryRecord, RoleReport, address_of};
-use crate::time::Millis;
+use crate::verdicts::check_state::{CheckUpdate, Revisions};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of services in a batch. Each takes a command, and clients' writes wait behind these.

@@ -4,14 +4,14 @@
 use super::alone::is_silent;
 use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject};
-use crate::check_timing;
-use crate::health::VerdictCounts;
+use crate::base::time::Millis;
+use crate::checks::check_timing;
+use crate::checks::health::VerdictCounts;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
-use crate::plugin::Verdict;
-use crate::readiness::Readiness;
-use crate::roles;
-use crate::time::Millis;
+use crate::verdicts::plugin::Verdict;
+use crate::verdicts::readiness::Readiness;
+use crate::verdicts::roles;
 
 /// The target of a probe.
 #[derive(Clone, Copy)]

@@ -3,12 +3,12 @@
 
 use super::primary_records::{LocalRecord, lacks_servers};
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::facts::{self, REPLICA, ROLE};
+use crate::base::time::Millis;
 use crate::naming::TargetId;
-use crate::plugin::{Outcome, Verdict};
 use crate::primary::{REPLICATION_FACTS, RoleReport, ServerObservation, ServerRecord};
-use crate::roles::{self, Role};
-use crate::time::Millis;
+use crate::verdicts::facts::{self, REPLICA, ROLE};
+use crate::verdicts::plugin::{Outcome, Verdict};
+use crate::verdicts::roles::{self, Role};
 
 /// The fact by which a check says that it would pass this writable server as a replica too.
 const REPLICA_PASSES: &str = "replica-passes";

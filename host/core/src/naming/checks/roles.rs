@@ -1,11 +1,11 @@
 //! The effect of a reported role on an instance's health.
 
 use super::{HealthChecks, Subject};
-use crate::facts::{PRIMARY, UNKNOWN_ROLE};
+use crate::model::published_facts::PublishedFacts;
 use crate::naming::TargetId;
-use crate::plugin::{Outcome, Verdict};
-use crate::published_facts::PublishedFacts;
-use crate::roles::{self, Role};
+use crate::verdicts::facts::{PRIMARY, UNKNOWN_ROLE};
+use crate::verdicts::plugin::{Outcome, Verdict};
+use crate::verdicts::roles::{self, Role};
 
 /// Maximum number of instances that are searched for a role.
 const MAX_SEARCHED_INSTANCES: usize = 1_000;

@@ -7,12 +7,12 @@
 //! registrations after a restart need not look for it.
 
 use super::{HealthChecks, Subject};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use crate::naming::TargetId;
 use crate::naming::registry::Registry;
 use crate::naming::retention::imported::{OwnedInstanceKey, instance_key};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@
 //! It is lost in a takeover or restart, and dropped when the check changes.
 
 use super::probe::ProbeTarget;
-use crate::plugin::{Outcome, Verdict};
+use crate::verdicts::plugin::{Outcome, Verdict};
 
 /// Maximum size of a saved state.
 pub const MAX_SAVED_STATE_BYTES: usize = 1_024;

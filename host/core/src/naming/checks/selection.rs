@@ -2,19 +2,19 @@
 
 use super::groups::GroupKey;
 use super::{HealthChecks, Subject};
-use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::check_state::Coverage;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::checks::check_binding::ALLOW_EMPTY_STAMP;
+use crate::checks::health::{CheckProfile, ParamOrigin};
+use crate::checks::named_check::SelectedCheck;
 use crate::cluster::owner::hash;
-use crate::facts::FactSelection;
-use crate::health::{CheckProfile, ParamOrigin};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::named_check::SelectedCheck;
+use crate::model::instance::Instance;
+use crate::model::service::CheckerSettings;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
 use crate::rollout::fingerprint;
-use crate::service::CheckerSettings;
-use crate::time::Millis;
+use crate::verdicts::check_state::Coverage;
+use crate::verdicts::facts::FactSelection;
 use arcstr::ArcStr;
 use std::sync::Arc;
 

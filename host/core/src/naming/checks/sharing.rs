@@ -9,10 +9,10 @@
 
 use super::groups::GroupKey;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
-use crate::check_state::STARTUP_INTERVAL;
+use crate::base::time::Millis;
 use crate::naming::registry::Registry;
 use crate::naming::{ProbeJob, TargetId};
-use crate::time::Millis;
+use crate::verdicts::check_state::STARTUP_INTERVAL;
 use std::collections::BTreeSet;
 
 impl HealthChecks {

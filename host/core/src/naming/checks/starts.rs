@@ -2,11 +2,11 @@
 
 use super::probe::{DueAction, ProbeTarget};
 use super::{HealthChecks, ResolvedCheck, Subject, Timer};
-use crate::check_state::STARTUP_INTERVAL;
-use crate::health::CheckProfile;
+use crate::base::time::Millis;
+use crate::checks::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
-use crate::time::Millis;
+use crate::verdicts::check_state::STARTUP_INTERVAL;
 
 /// Number of timers between two reviews of a target that another member probes.
 const STANDBY_ROUNDS: u8 = 15;

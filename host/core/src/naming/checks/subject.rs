@@ -1,11 +1,11 @@
 //! The instance that a check is about, with its service.
 
 use super::HealthChecks;
-use crate::facts;
-use crate::ids::ClientId;
-use crate::instance::{Instance, KEY_WARNING, Overlay};
+use crate::base::ids::ClientId;
+use crate::model::instance::{Instance, KEY_WARNING, Overlay};
 use crate::naming::TargetId;
 use crate::naming::registry::{Registry, ServiceView};
+use crate::verdicts::facts;
 
 /// An instance as it was registered, with its service.
 #[derive(Clone, Copy, Debug)]

@@ -2,17 +2,17 @@
 
 use super::batches::BatchTargets;
 use super::{HealthChecks, Subject, Timer};
-use crate::check_binding::StoredBinding;
-use crate::check_state::STARTUP_INTERVAL;
-use crate::check_timing;
-use crate::health::CheckRules;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::scope::Scope;
+use crate::base::time::Millis;
+use crate::checks::check_binding::StoredBinding;
+use crate::checks::check_timing;
+use crate::checks::health::CheckRules;
+use crate::model::instance::Instance;
+use crate::model::service::ServiceMetadata;
 use crate::naming::registry::{Publication, Registry, ServiceView};
 use crate::naming::{Effect, MAX_STEP_ITEMS, TargetId};
-use crate::scope::Scope;
-use crate::service::ServiceMetadata;
-use crate::time::Millis;
+use crate::verdicts::check_state::STARTUP_INTERVAL;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -4,13 +4,13 @@
 
 use super::verdict_gap::{MAX_DURATION, VerdictGap};
 use super::{HealthChecks, Subject, Timer};
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::cluster::plugin_failure::{FailureKind, LastingFailures, PluginFailure};
+use crate::cluster::unchecked::{MAX_UNCHECKED_SERVICES, UncheckedReport, UncheckedService};
 use crate::naming::TargetId;
 use crate::naming::registry::{Registry, ServiceView};
-use crate::plugin::{Outcome, Verdict};
-use crate::plugin_failure::{FailureKind, LastingFailures, PluginFailure};
-use crate::time::Millis;
-use crate::unchecked::{MAX_UNCHECKED_SERVICES, UncheckedReport, UncheckedService};
+use crate::verdicts::plugin::{Outcome, Verdict};
 use std::collections::BTreeSet;
 
 /// Maximum number of instances that are listed with their cause.

@@ -1,8 +1,8 @@
 //! The duration and cause of one target's lack of verdicts.
 
-use crate::check_state::NO_VERDICT_TIMEOUT;
-use crate::plugin::Verdict;
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::verdicts::check_state::NO_VERDICT_TIMEOUT;
+use crate::verdicts::plugin::Verdict;
 
 /// Consecutive inconclusive probes, and the time that they must span, after which a target is reported.
 const MIN_PROBES: u64 = 3;

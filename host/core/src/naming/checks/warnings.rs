@@ -1,10 +1,10 @@
 //! Check warnings: logged when they begin and end, and published as metadata if the service opts in.
 
 use super::{HealthChecks, ResolvedCheck, Subject};
-use crate::ids::ServiceKey;
-use crate::instance::{KEY_WARNING, KEY_WARNINGS};
+use crate::base::ids::ServiceKey;
+use crate::model::instance::{KEY_WARNING, KEY_WARNINGS};
 use crate::naming::TargetId;
-use crate::plugin::{Outcome, Verdict};
+use crate::verdicts::plugin::{Outcome, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The targets with a warning, for each service that has any.

@@ -3,12 +3,12 @@
 //! A dry run asks about a change that follows others, which are not made yet. `pending` is the number of
 //! items that those add to the same quota, less the number that they remove.
 
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Metadata;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::model::instance::Metadata;
+use crate::model::validate::metadata_length;
 use crate::naming::Naming;
 use crate::naming::registry::quota::{QuotaExceeded, QuotaResource, Usage};
 use crate::persist::RowKey;
-use crate::validate::metadata_length;
 use std::sync::Arc;
 
 const fn one_more(stored: usize, pending: isize) -> usize {

@@ -1,14 +1,16 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
+use crate::base::hash::HashSet;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
-use crate::hash::HashSet;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
+use crate::model::instance::{
+    BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing,
+};
 use crate::naming::distro::WriteOrigin;
 use crate::naming::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
 use crate::naming::{MAX_STEP_ITEMS, Naming, Timer};
 use crate::persist::RowKey;
-use crate::time::Millis;
 use std::collections::BTreeMap;
 
 /// Idle time after which a client without publications is removed. Source: Nacos

@@ -1,10 +1,10 @@
 //! Heartbeats of ephemeral HTTP instances.
 
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use crate::naming::distro::WriteOrigin;
 use crate::naming::{Naming, RegisterError};
-use crate::time::Millis;
 
 /// A heartbeat of an ephemeral HTTP instance.
 #[derive(Clone, Debug)]
@@ -80,5 +80,5 @@ impl Naming {
 }
 
 fn custom_beat_interval(instance: &Instance) -> Option<Millis> {
-    crate::instance::timing(&instance.metadata, crate::instance::KEY_BEAT_INTERVAL)
+    crate::model::instance::timing(&instance.metadata, crate::model::instance::KEY_BEAT_INTERVAL)
 }

@@ -4,8 +4,8 @@
 //! The others therefore follow the member that is ahead, and all lose that lead together.
 
 use super::pushes::CLOCK_TOLERANCE;
+use crate::base::time::Millis;
 use crate::cluster::date;
-use crate::time::Millis;
 
 /// The largest lag for which the repeated push of [`CLOCK_TOLERANCE`] suffices. The rest of that time is a
 /// margin, because a list time that is ahead of the date advances more slowly.

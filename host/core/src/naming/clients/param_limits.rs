@@ -1,10 +1,10 @@
 //! The limits on the parameters of naming requests.
 
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::name_rules::NameRules;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Instance;
+use crate::model::name_rules::NameRules;
+use crate::model::validate::{self, InvalidParam, MAX_METADATA_LEN};
 use crate::naming::registry::quota::Quotas;
-use crate::validate::{self, InvalidParam, MAX_METADATA_LEN};
 
 /// Limits of naming parameters.
 #[derive(Clone, Copy, Debug)]

@@ -3,14 +3,14 @@
 //! A subscriber is left out only if its list was the same in every snapshot since its last push, because it
 //! may have queried any of them.
 
-use crate::ids::{ClientId, ServiceKey};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::scope::Scope;
+use crate::base::time::Millis;
 use crate::naming::lists::change::SnapshotPair;
 use crate::naming::lists::push::PendingPush;
 use crate::naming::{
     Effect, InstanceQuery, MAX_STEP_ITEMS, Naming, PUSH_RETRY_DELAY, ServiceSnapshot, Subscription,
 };
-use crate::scope::Scope;
-use crate::time::Millis;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 

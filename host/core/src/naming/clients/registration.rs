@@ -1,8 +1,10 @@
 //! Registration and deregistration of instances, and the connections of their clients.
 
-use crate::hash::HashSet;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Cause, Instance, KEY_ID_GENERATOR};
+use crate::base::hash::HashSet;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::targets::TargetDenied;
+use crate::base::time::Millis;
+use crate::model::instance::{Cause, Instance, KEY_ID_GENERATOR};
 use crate::naming::checks::Subject;
 use crate::naming::distro::WriteOrigin;
 use crate::naming::drains::DrainPhase;
@@ -10,8 +12,6 @@ use crate::naming::registry::Publication;
 use crate::naming::registry::published::have_same_values;
 use crate::naming::registry::quota::QuotaResource;
 use crate::naming::{Effect, Naming, QuotaExceeded};
-use crate::targets::TargetDenied;
-use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

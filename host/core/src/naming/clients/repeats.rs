@@ -3,11 +3,11 @@
 //! One unchanged registration may come from a new process at the same address, which has to pass its check.
 //! A series of them, each within the heartbeat timeout and with no heartbeat in between, comes from one.
 
+use crate::base::hash::HashMap;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
-use crate::hash::HashMap;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::time::Millis;
+use crate::model::instance::Instance;
 
 /// The time until which the next unchanged registration of a checked instance counts as a heartbeat.
 #[derive(Debug, Default)]

@@ -1,9 +1,9 @@
 //! Subscriptions to services.
 
-use crate::ids::{ClientId, ServiceKey};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::naming::registry::quota::QuotaResource;
 use crate::naming::{Naming, QuotaExceeded, Subscription};
-use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {

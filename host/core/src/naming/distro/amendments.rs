@@ -6,12 +6,12 @@
 
 use super::Distro;
 use super::scan::ScanJob;
-use crate::check_state::CheckUpdate;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::message::MAX_RECORDS;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey, Version};
-use crate::ids::ClientId;
 use crate::naming::Naming;
-use crate::time::Millis;
+use crate::verdicts::check_state::CheckUpdate;
 use std::collections::BTreeMap;
 
 impl Distro {

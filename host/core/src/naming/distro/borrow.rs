@@ -4,10 +4,10 @@
 //! It asks only after it has restored its own, and waits for a member that has not yet.
 //! Members that start together therefore never wait for each other in a circle.
 
+use crate::base::time::Millis;
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, LoadPage};
 use crate::cluster::{DistroMessage, NodeId};
 use crate::naming::Naming;
-use crate::time::Millis;
 use std::collections::BTreeSet;
 
 /// Time after which a request is repeated.

@@ -5,12 +5,12 @@
 
 use super::ownership::CLIENT_EXPIRY;
 use super::scan::ScanJob;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::message::MAX_KEYS;
 use crate::cluster::{NodeId, PublicationKey, Version};
-use crate::ids::ClientId;
 use crate::naming::Naming;
 use crate::naming::retention::MAX_REMOVALS_PER_ROUND;
-use crate::time::Millis;
 
 impl Naming {
     /// Records that this node is shutting down. It stops reporting its connections as alive, since their

@@ -4,12 +4,12 @@
 //! Each member relays an inquiry once and relays the responses back, so a single broken link hides no client
 //! (the indirect probe of SWIM). Only overdue clients are queried, so a healthy cluster sends no inquiries.
 
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::message::{LivenessInquiry, MAX_KEYS};
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
-use crate::ids::ClientId;
 use crate::naming::Naming;
 use crate::naming::last_contact::ContactSource;
-use crate::time::Millis;
 
 impl Naming {
     /// Queues an inquiry about a publication that has been silent for `silent`.

@@ -5,12 +5,12 @@
 //! hold after it. It then reports when it last had all data, so the starting node can tell whether its own
 //! saved lists are newer.
 
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::cluster::fitness::Defect;
 use crate::cluster::message::{LoadPage, MAX_INSTANCES, MAX_RECORDS};
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
-use crate::ids::ServiceKey;
 use crate::naming::{Effect, Naming};
-use crate::time::Millis;
 use std::collections::BTreeSet;
 
 /// Time without a response after which the request is repeated, or the next member is tried.

@@ -1,14 +1,14 @@
 //! Merges records received from other members.
 
 use super::WriteOrigin;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::{NodeId, PublicationKey, PublicationRecord, PublicationState, RemovalReason, Version};
-use crate::ids::ClientId;
-use crate::instance::Instance;
+use crate::model::instance::Instance;
 use crate::naming::Naming;
 use crate::naming::drains::DrainPhase;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::naming::registry::Publication;
-use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {

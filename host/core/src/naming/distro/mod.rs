@@ -16,6 +16,8 @@ mod verify;
 
 use super::ring::Ring;
 use super::{Effect, Naming};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::ledger::VersionLedger;
 use crate::cluster::message::{LoadPage, MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
 use crate::cluster::outbox::Outbox;
@@ -24,8 +26,6 @@ use crate::cluster::{
     DistroMessage, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, RemovalReason,
     Version,
 };
-use crate::ids::{ClientId, ServiceKey};
-use crate::time::Millis;
 use borrow::Borrowing;
 use load::{Gap, InitialLoad};
 use reload::Absence;

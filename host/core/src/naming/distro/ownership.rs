@@ -1,15 +1,15 @@
 //! Client ownership, and its transfer when the members change.
 
 use super::scan::ScanJob;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::{MemberView, NodeId, PublicationKey};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{KEY_BEAT_INTERVAL, timing};
+use crate::model::instance::{KEY_BEAT_INTERVAL, timing};
 use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::naming::registry::OptionalDeadline;
 use crate::naming::retention::Suspicion;
 use crate::naming::ring::Ring;
-use crate::time::Millis;
 use std::collections::BTreeSet;
 
 /// Time after which the connections of a member that is not serving expire (N339). Source: Nacos

@@ -13,13 +13,13 @@
 use super::Distro;
 use super::load::{LOAD_TIMEOUT, READ_AHEAD};
 use super::scan::ScanJob;
+use crate::base::hash::HashSet;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::message::LoadPage;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey};
-use crate::hash::HashSet;
-use crate::ids::ClientId;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use crate::naming::{Effect, Naming};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that a member needs to reconnect and fetch the tombstones before they expire.

@@ -3,13 +3,13 @@
 //! Publications may change between two slices.
 //! Every scan is repeated or backed by a timeout, so it may miss those.
 
+use crate::base::hash::HashSet;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
-use crate::hash::HashSet;
-use crate::ids::ClientId;
 use crate::naming::ring::Ring;
 use crate::naming::{JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 

@@ -3,13 +3,13 @@
 //! Each node sends the digest of its own writes, and those of writers that are not serving.
 
 use super::scan::ScanJob;
+use crate::base::time::Millis;
 use crate::cluster::ledger::{BUCKETS, Digest};
 use crate::cluster::message::MAX_KEYS;
 use crate::cluster::outbox::Outbox;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey, Version};
 use crate::naming::Naming;
 use crate::naming::retention::Retention;
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Interval between comparisons. Source: Nacos `nacos.core.protocol.distro.data.verify.intervalMs`.

@@ -17,10 +17,10 @@ use super::query::{
     ThresholdCheck,
 };
 use super::snapshot::{ServiceSnapshot, Substitutes};
-use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::{Health, Listed};
+use crate::checks::check_binding::ALLOW_EMPTY_STAMP;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::{Health, Listed};
 use crate::primary::PrimaryRecord;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

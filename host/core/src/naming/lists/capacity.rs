@@ -3,12 +3,12 @@
 //! Only services with instances at other sites are tracked. See [`super::fallback`] for the consequences.
 
 use super::query::ClusterFilter;
-use crate::check_binding::ALLOW_EMPTY_STAMP;
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::{Health, Listed};
-use crate::own_verdicts::OwnVerdicts;
-use crate::time::Millis;
+use crate::base::time::Millis;
+use crate::checks::check_binding::ALLOW_EMPTY_STAMP;
+use crate::checks::own_verdicts::OwnVerdicts;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::{Health, Listed};
 use arcstr::ArcStr;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

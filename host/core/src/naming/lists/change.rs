@@ -7,9 +7,9 @@ use super::calls::Calls;
 use super::draft::is_dependent;
 use super::query::{ClusterFilter, ExclusionStep, InstanceQuery};
 use super::snapshot::ServiceSnapshot;
-use crate::instance::Instance;
-use crate::instance_list::InstanceDiff;
-use crate::listed::Listed;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceDiff;
+use crate::model::listed::Listed;
 
 /// Maximum number of instances that one comparison reads, over all its queries. Past it, a list counts as
 /// changed.

@@ -3,11 +3,11 @@
 //! A change costs the same in a service of any size, with any overlays. The other publications are read only
 //! when the change alone does not determine the result.
 
-use crate::host_drain::HostDrains;
-use crate::instance::{Instance, Overlay};
-use crate::instance_list::InstanceList;
-use crate::listed::{Corrections, FactMasks, Listed, PrimaryRules};
-use crate::own_verdicts::OwnVerdicts;
+use crate::checks::own_verdicts::OwnVerdicts;
+use crate::model::host_drain::HostDrains;
+use crate::model::instance::{Instance, Overlay};
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::{Corrections, FactMasks, Listed, PrimaryRules};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,11 +7,11 @@ use super::capacity::ClusterCapacity;
 use super::query::{ClusterFilter, InstanceQuery, Protection};
 use super::snapshot::ServiceSnapshot;
 use super::snapshot::copies::{Fallback, MergedLists, Selection, SiteInstances};
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::Listed;
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::Listed;
 use crate::sites::SiteState;
-use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

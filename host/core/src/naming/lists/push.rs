@@ -4,9 +4,9 @@
 //! delays every change (`PushDelayTask`).
 
 use super::change::ListChange;
-use crate::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::base::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::base::time::Millis;
 use crate::naming::MAX_STEP_ITEMS;
-use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,7 +1,7 @@
 //! The parameters and results of instance queries.
 
-use crate::instance::Instance;
-use crate::listed::Listed;
+use crate::model::instance::Instance;
+use crate::model::listed::Listed;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 //! The Go SDK drops a list whose time is not later than that of the list that it holds. An unchanged list is
 //! not pushed again, so two lists within one millisecond must get different times.
 
-use crate::ids::{ServiceKey, ServiceMap};
-use crate::time::Millis;
+use crate::base::ids::{ServiceKey, ServiceMap};
+use crate::base::time::Millis;
 
 /// Maximum lead of a response over the clock. Without it, a client that queries more than once per
 /// millisecond would run ahead, and drop the lists of the next member that it connects to.

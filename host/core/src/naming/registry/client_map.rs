@@ -1,7 +1,7 @@
 //! Compact map for the publications of a service.
 
-use crate::hash::{HashMap, MapWithHasher};
-use crate::ids::ClientId;
+use crate::base::hash::{HashMap, MapWithHasher};
+use crate::base::ids::ClientId;
 use std::hash::{BuildHasher, Hash};
 
 /// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice.

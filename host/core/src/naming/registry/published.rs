@@ -1,6 +1,6 @@
 //! Compact storage for one client's instances in one service.
 
-use crate::instance::Instance;
+use crate::model::instance::Instance;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 //! A node checks them when it accepts a request. Stored and replicated data are never rejected, and neither
 //! is a request that adds nothing, so lowering a limit breaks no running client.
 
-use crate::hash::HashMap;
-use crate::ids::ClientId;
+use crate::base::hash::HashMap;
+use crate::base::ids::ClientId;
 use arcstr::ArcStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};

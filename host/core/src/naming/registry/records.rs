@@ -1,10 +1,10 @@
 //! Reads and replaces the check records of published instances.
 
 use super::Registry;
-use crate::check_state::CheckRecord;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::listed::Listed;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::model::instance::Instance;
+use crate::model::listed::Listed;
+use crate::verdicts::check_state::CheckRecord;
 use std::sync::Arc;
 
 impl Registry {

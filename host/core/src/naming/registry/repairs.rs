@@ -3,10 +3,10 @@
 //! In an outage, both happen to many instances. A rebuild for each would take most of the CPU.
 
 use super::Registry;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::Listed;
+use crate::base::ids::ServiceKey;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::Listed;
 use crate::naming::lists::draft::{ListDraft, ServiceOverlays};
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Compact set of the services in which a client publishes.
 
-use crate::ids::{ServiceKey, ServiceKeySet};
+use crate::base::ids::{ServiceKey, ServiceKeySet};
 
 /// Stores the usual single service inline, which saves a tenth of an instance's memory.
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ impl ServiceSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::HashSet;
+    use crate::base::hash::HashSet;
     use proptest::prelude::*;
 
     proptest! {

@@ -1,8 +1,8 @@
 //! The subscribers of one service.
 
-use crate::ids::ClientId;
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::naming::{ServiceSnapshot, Subscription};
-use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! Why instances are unhealthy.
 
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::model::instance::Instance;
 use crate::naming::registry::Publication;
 use crate::naming::{Naming, ProbeState, TargetId};
-use crate::plugin::Outcome;
-use crate::time::Millis;
+use crate::verdicts::plugin::Outcome;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Counts of subscribers, clients and checks on this node.
 
-use crate::ids::{ClientId, ServiceKey};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::naming::{MAX_STEP_ITEMS, Naming};
-use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,13 +1,13 @@
 //! Finds the instances that a binding would check, so that they can be probed before it is stored.
 
-use crate::check_binding::BindingScope;
+use crate::base::ids::ServiceKey;
+use crate::checks::check_binding::BindingScope;
+use crate::checks::health::{CheckProfile, CheckRules};
+use crate::checks::named_check::SelectedCheck;
 use crate::cluster::message::ProviderLocation;
-use crate::facts::KEY_ROLE;
-use crate::health::{CheckProfile, CheckRules};
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::named_check::SelectedCheck;
+use crate::model::instance::Instance;
 use crate::naming::Naming;
+use crate::verdicts::facts::KEY_ROLE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

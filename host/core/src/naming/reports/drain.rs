@@ -1,6 +1,6 @@
 //! Says why a drained instance has no replacement.
 
-use crate::listed::Listed;
+use crate::model::listed::Listed;
 use crate::naming::lists::capacity::protocol;
 use crate::naming::retention::Origins;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Predicts the effect of an evacuation, or of its end, on a service.
 
-use crate::listed::Listed;
+use crate::model::listed::Listed;
 use crate::naming::ServiceSnapshot;
 use crate::naming::lists::capacity::protocol;
 use crate::naming::lists::query::ClusterFilter;

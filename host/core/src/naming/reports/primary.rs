@@ -1,10 +1,10 @@
 //! The primary of a service, as status, metrics and commands show it.
 
-use crate::facts;
-use crate::listed::Listed;
+use crate::model::listed::Listed;
 use crate::naming::ServiceSnapshot;
 use crate::primary::{PrimaryRecord, ServerRecord, Standing};
-use crate::roles::Role;
+use crate::verdicts::facts;
+use crate::verdicts::roles::Role;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of servers in [`PrimaryStatus::rivals`].

@@ -2,15 +2,15 @@
 //! Imported and last-known instances are not among them. Nor are the ephemeral instances that clients do not
 //! get because of their check, since Dubbo calls whatever is listed.
 
-use crate::hash::HashSet;
-use crate::ids::ServiceKey;
-use crate::instance::{Instance, InstanceSortKey};
-use crate::listed::Listed;
+use crate::base::hash::HashSet;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
+use crate::model::instance::{Instance, InstanceSortKey};
+use crate::model::listed::Listed;
 use crate::naming::Naming;
 use crate::naming::lists::calls::DecidedInstance;
 use crate::naming::lists::query::{ExclusionStep, InstanceQuery};
 use crate::naming::registry::ServiceEntry;
-use crate::time::Millis;
 use std::sync::Arc;
 
 /// The registrations of a service.

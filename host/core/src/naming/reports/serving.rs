@@ -1,6 +1,6 @@
 //! The instances that other sites may call.
 
-use crate::listed::{Health, Listed};
+use crate::model::listed::{Health, Listed};
 use crate::naming::lists::calls::Evidence;
 use crate::naming::lists::capacity::is_at_threshold;
 use crate::naming::{InstanceQuery, Protection, SUBSCRIBER_QUERY, ServiceSnapshot};

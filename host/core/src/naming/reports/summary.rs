@@ -1,6 +1,6 @@
 //! The health of a service in a few numbers.
 
-use crate::listed::Health;
+use crate::model::listed::Health;
 use crate::naming::{
     Calls, DecidedInstance, ExclusionStep, InstanceQuery, Protection, ServiceSnapshot, ServiceState,
 };

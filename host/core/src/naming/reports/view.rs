@@ -1,17 +1,17 @@
 //! Read-only views of the naming state for operators.
 
-use crate::check_state::CheckState;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
+use crate::checks::health::{CheckProfile, ParamOrigin};
+use crate::checks::named_check::CheckSource;
 use crate::cluster::NodeId;
-use crate::health::{CheckProfile, ParamOrigin};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
-use crate::listed::{Corrections, Listed};
-use crate::named_check::CheckSource;
+use crate::model::instance::Instance;
+use crate::model::listed::{Corrections, Listed};
 use crate::naming::TargetId;
 use crate::naming::last_contact::ContactSource;
 use crate::naming::registry::Publication;
 use crate::naming::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
-use crate::time::Millis;
+use crate::verdicts::check_state::CheckState;
 use std::sync::Arc;
 
 /// An instance with its publisher.

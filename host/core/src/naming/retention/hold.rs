@@ -5,9 +5,9 @@
 //! that this node saw become empty is pushed at once. Services with last-known instances are not empty to
 //! begin with.
 
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::naming::{Naming, Subscription};
-use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {

@@ -10,13 +10,13 @@
 //! had time to list it.
 
 use super::source::SILENT_AFTER;
+use crate::base::hash::HashSet;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::cluster::message::{
     ImportedPage, ImportedRecord, ImportedService, MAX_INSTANCES, ProviderLocation,
 };
-use crate::hash::HashSet;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::time::Millis;
+use crate::model::instance::Instance;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,8 +5,8 @@
 //! the registration is therefore an operator's, provided that both come from the same deployment, and that
 //! the provider has not chosen the value itself.
 
-use crate::ids::ServiceKey;
-use crate::instance::{Instance, Metadata, Overlay};
+use crate::base::ids::ServiceKey;
+use crate::model::instance::{Instance, Metadata, Overlay};
 use crate::naming::Naming;
 use crate::naming::overrides::OverlayKey;
 use crate::naming::overrides::operator_part;

@@ -17,14 +17,14 @@ use super::imported::{
     ImportLifetime, ImportSummary, ImportedInstances, InstanceImportError, Listing, OwnedInstanceKey,
     instance_key,
 };
+use crate::base::hash::HashSet;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::message::{
     ImportedService, LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES,
 };
-use crate::hash::HashSet;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Cause, Instance};
+use crate::model::instance::{Cause, Instance};
 use crate::naming::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
-use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -23,9 +23,9 @@ pub use source::{SOURCE_GRACE, SourceSilence};
 
 use super::Naming;
 use super::last_contact::{ContactSource, LastContact};
+use crate::base::ids::ClientId;
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
-use crate::ids::ClientId;
-use crate::time::Millis;
 
 /// Default time for which an instance is retained when it was not its client that ended the connection.
 /// The Python SDK registers again only every 30 s.

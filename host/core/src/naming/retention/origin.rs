@@ -1,13 +1,13 @@
 //! Says why an instance is listed, and for how much longer.
 
 use super::source::SILENT_AFTER;
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
 use crate::cluster::message::ProviderLocation;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::model::instance::Instance;
 use crate::naming::Naming;
 use crate::naming::retention::imported::{ImportedInstance, OwnedInstanceKey, instance_key};
-use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -8,12 +8,12 @@
 //! publication first becomes a *suspect*, and is removed only if no member responds to the inquiries about
 //! it. If that was wrong, the member that holds the connection overrides the removal.
 
+use crate::base::hash::{HashMap, HashSet};
+use crate::base::ids::{ClientId, ServiceKey};
+use crate::base::time::Millis;
 use crate::cluster::{PublicationKey, Version};
-use crate::hash::{HashMap, HashSet};
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, InstanceSortKey};
+use crate::model::instance::{Instance, InstanceSortKey};
 use crate::naming::Naming;
-use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -4,12 +4,12 @@
 //! or the [restart hold](crate::naming::NamingOptions::restart_hold) to register again. So neither ends until
 //! no client has returned for a third of its length.
 
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::cluster::PublicationKey;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
+use crate::model::instance::Instance;
 use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
-use crate::time::Millis;
 use std::sync::Arc;
 
 /// Maximum extension of a reconnect grace, which a client that keeps being retained would otherwise extend

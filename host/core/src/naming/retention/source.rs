@@ -5,8 +5,8 @@
 //! until the source is listed again, but at most for the [source
 //! grace](crate::naming::NamingOptions::source_grace).
 
+use crate::base::time::Millis;
 use crate::naming::Naming;
-use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Default time for which the instances of a silent source stay.

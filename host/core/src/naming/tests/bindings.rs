@@ -1,9 +1,9 @@
 //! Checks that are bound to a scope, and the instances of batches.
 
 use super::*;
-use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
-use crate::named_check::NamedCheck;
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
+use crate::checks::check_binding::{BindingScope, BoundCheck, InstanceKinds};
+use crate::checks::named_check::NamedCheck;
 
 pub(super) fn namespace() -> BindingScope {
     BindingScope::of_namespace(web().namespace())

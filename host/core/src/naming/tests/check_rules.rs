@@ -1,10 +1,10 @@
 //! Replacing the check rules of a running node.
 
 use super::*;
-use crate::check_timing::{INTERVAL, TIMEOUT};
-use crate::named_check::{NamedCheck, SelectedCheck};
-use crate::service::{ClusterSettings, KEY_HIDE_FAILING};
-use crate::switches::Switches;
+use crate::checks::check_timing::{INTERVAL, TIMEOUT};
+use crate::checks::named_check::{NamedCheck, SelectedCheck};
+use crate::model::service::{ClusterSettings, KEY_HIDE_FAILING};
+use crate::model::switches::Switches;
 
 /// Binds a check of this type to every service.
 fn bound(kind: &str, overrides: CheckOverrides) -> CheckRules {

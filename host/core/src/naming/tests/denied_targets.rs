@@ -1,7 +1,7 @@
 //! Persistent instances at addresses that this node may not probe.
 
 use super::*;
-use crate::targets::{TargetAllowList, TargetDenied};
+use crate::base::targets::{TargetAllowList, TargetDenied};
 
 fn node_with_denied_network() -> TestNode {
     let targets = TargetAllowList::new(vec!["any".parse().unwrap(), "!10.0.0.0/8".parse().unwrap()]).unwrap();

@@ -108,7 +108,7 @@ fn stored_results_are_withdrawn_after_a_start_without_the_check() {
         metadata: [("muster.checked", "failed"), ("muster.warning", "slow"), ("zone", "a")]
             .into_iter()
             .collect(),
-        facts: [(crate::facts::KEY_ROLE, "primary")].into_iter().collect(),
+        facts: [(crate::verdicts::facts::KEY_ROLE, "primary")].into_iter().collect(),
         ..Overlay::default()
     };
     let key = RowKey::Overlay(web(), at(80).metadata_id());

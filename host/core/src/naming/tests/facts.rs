@@ -1,9 +1,9 @@
 //! Facts as instance metadata and metrics, and named checks.
 
 use super::*;
-use crate::facts::{CHANGE_BURST, FactSelection};
-use crate::named_check::{CheckSource, NamedCheck};
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
+use crate::checks::named_check::{CheckSource, NamedCheck};
+use crate::verdicts::facts::{CHANGE_BURST, FactSelection};
 use Outcome::{Failed, FailedNow, Inconclusive, Passed};
 
 pub(super) fn pairs(pairs: &[(&str, &str)]) -> Metadata {
@@ -16,7 +16,7 @@ pub(super) fn select(node: &mut TestNode, metadata: &[(&str, &str)]) {
         ephemeral: false,
         protect_threshold: 0.0,
         metadata: pairs(metadata),
-        selector: crate::service::Selector::None,
+        selector: crate::model::service::Selector::None,
     });
 }
 

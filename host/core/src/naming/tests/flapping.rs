@@ -1,8 +1,8 @@
 //! Flap damping, as readers see it.
 
 use super::*;
-use crate::health::{CheckOverrides, CheckRule, CheckRules};
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
+use crate::checks::health::{CheckOverrides, CheckRule, CheckRules};
 
 /// Returns a node that damps only `service`, with a half-life of a minute.
 fn damped(service: &str) -> TestNode {

@@ -1,7 +1,7 @@
 //! Last-known instances after a restart.
 
 use super::*;
-use crate::host_drain::HostDrain;
+use crate::model::host_drain::HostDrain;
 
 const OVERLAY: Overlay = Overlay {
     enabled: None,

@@ -1,13 +1,15 @@
 //! Tests of the naming state in virtual time.
 
 use super::*;
+use crate::checks::health::{CheckOverrides, CheckRule, CheckRules};
 use crate::cluster::fitness::{Defect, Fitness};
 use crate::cluster::{MemberView, NodeId};
-use crate::health::{CheckOverrides, CheckRule, CheckRules};
-use crate::instance::{Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, KEY_ID_GENERATOR, Metadata, Overlay};
+use crate::model::instance::{
+    Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, KEY_ID_GENERATOR, Metadata, Overlay,
+};
+use crate::model::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
 use crate::persist::{Command, MemoryRows, MetadataEdit, Row, RowChange};
-use crate::plugin::{Outcome, Verdict};
-use crate::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
+use crate::verdicts::plugin::{Outcome, Verdict};
 use arcstr::ArcStr;
 
 mod bindings;
@@ -359,7 +361,7 @@ fn n089_n090_an_unknown_instance_is_registered_by_a_full_beat_only() {
 #[test]
 fn n093_n094_heartbeat_interval_comes_from_the_instance_or_the_switch() {
     let mut node = node();
-    node.register(with(80, &[(crate::instance::KEY_BEAT_INTERVAL, "700")]));
+    node.register(with(80, &[(crate::model::instance::KEY_BEAT_INTERVAL, "700")]));
     node.register(at(81));
     assert_eq!(node.beat(80, None).interval, Millis(700));
     let switches = Switches { client_beat_interval: 9_000, ..Switches::default() };
@@ -660,7 +662,7 @@ fn n147_n148_empty_service_expires_after_60_s_and_metadata_60_s_later() {
 #[test]
 fn empty_service_that_is_marked_to_be_kept_does_not_expire() {
     let mut node = node();
-    let metadata = [(crate::service::KEY_KEEP, "true")].into_iter().collect();
+    let metadata = [(crate::model::service::KEY_KEEP, "true")].into_iter().collect();
     node.propose(Command::CreateService {
         service: web(),
         metadata: ServiceMetadata { metadata, ..ServiceMetadata::default() },
@@ -959,7 +961,7 @@ fn state_rebuilt_from_rows_equals_the_original() {
         ephemeral: false,
         protect_threshold: 0.3,
         metadata: Metadata::new(),
-        selector: crate::service::Selector::None,
+        selector: crate::model::service::Selector::None,
     });
     let mut rebuilt = TestNode::new(NamingOptions::default());
     for (key, row) in node.rows.0.clone() {

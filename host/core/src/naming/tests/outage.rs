@@ -1,7 +1,7 @@
 //! The scheduling of probes and second opinions when many targets stop responding at once.
 
 use super::*;
-use crate::scope::{Names, Scope};
+use crate::base::scope::{Names, Scope};
 
 const INTERVAL: u64 = 5_000;
 const TIMEOUT: u64 = 2_000;

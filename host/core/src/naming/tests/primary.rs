@@ -3,7 +3,7 @@
 use super::facts::{PRIMARY, REPLICA, listed, node, pairs, role, select};
 use super::roles::{SINGLE_PRIMARY, shown};
 use super::*;
-use crate::listed::Health;
+use crate::model::listed::Health;
 use Outcome::{Failed, FailedNow, Passed};
 
 type Answer = (Outcome, &'static [(&'static str, &'static str)]);

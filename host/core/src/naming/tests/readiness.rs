@@ -3,10 +3,10 @@
 use super::bindings::{check, connection, namespace};
 use super::*;
 use crate::Listed;
-use crate::check_binding::{BindingScope, BoundCheck, InstanceKinds};
-use crate::check_state::CheckState::{self, Failing, Passing, Pending};
-use crate::check_state::{CheckUpdate, Finding};
+use crate::checks::check_binding::{BindingScope, BoundCheck, InstanceKinds};
 use crate::events::{EventKind, HealthHistory, ServiceTracker, ServiceUpdate};
+use crate::verdicts::check_state::CheckState::{self, Failing, Passing, Pending};
+use crate::verdicts::check_state::{CheckUpdate, Finding};
 
 const CLIENT: InstanceQuery<'static> =
     InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Nacos };
@@ -151,7 +151,7 @@ fn broken_release_fails_after_the_startup_and_never_triggers_the_threshold() {
 #[test]
 fn contradicting_probe_is_repeated_after_a_second_unless_the_binding_sets_the_interval() {
     let mut slow = readiness("HTTP");
-    slow.settings.metadata = crate::check_timing::to_metadata([Some(5_000), None, None, None]);
+    slow.settings.metadata = crate::checks::check_timing::to_metadata([Some(5_000), None, None, None]);
     for (check, is_quick) in [(readiness("HTTP"), true), (slow, false)] {
         let mut node = node(check);
         node.run_probes(8_000, |port| if port == 1 { Outcome::Failed } else { Outcome::Passed });
@@ -555,7 +555,7 @@ fn own_check_omits_and_spares_persistent_instances_on_request() {
     node.register_persistent(persistent(2));
     node.run_failing(&[1]);
     assert_eq!(node.ports(&CLIENT), [1, 2]);
-    node.set_check("TCP", &[(crate::service::KEY_HIDE_FAILING, "true")]);
+    node.set_check("TCP", &[(crate::model::service::KEY_HIDE_FAILING, "true")]);
     node.run_failing(&[1]);
     assert_eq!(node.ports(&CLIENT), [2]);
     assert_eq!(node.run_failing(&[1, 2]), [vec![2], vec![1, 2]]);

@@ -53,7 +53,7 @@ fn protection_revives_neither_the_replica_nor_the_dead_primary() {
         ephemeral: false,
         protect_threshold: 1.0,
         metadata: Metadata::new(),
-        selector: crate::service::Selector::None,
+        selector: crate::model::service::Selector::None,
     });
     check(&mut node, 1, FailedNow, &[]);
     assert_eq!(shown(&node), [0_u16; 0]);

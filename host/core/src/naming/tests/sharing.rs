@@ -2,9 +2,9 @@
 
 use super::bindings::{check, connection, namespace};
 use super::*;
-use crate::check_binding::{BindingScope, BoundCheck};
-use crate::check_state::CheckState::{self, Failing, Passing, Pending};
-use crate::check_timing;
+use crate::checks::check_binding::{BindingScope, BoundCheck};
+use crate::checks::check_timing;
+use crate::verdicts::check_state::CheckState::{self, Failing, Passing, Pending};
 use Outcome::{Failed, Passed};
 
 const INTERFACES: usize = 40;

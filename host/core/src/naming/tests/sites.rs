@@ -2,9 +2,9 @@
 
 use super::bindings::{check, connection, namespace};
 use super::*;
-use crate::check_binding::BoundCheck;
-use crate::facts::KEY_SINGLE_PRIMARY;
+use crate::checks::check_binding::BoundCheck;
 use crate::sites::{Listing, SILENT_AFTER, Site};
+use crate::verdicts::facts::KEY_SINGLE_PRIMARY;
 
 const EAST: [u16; 2] = [101, 102];
 const CLIENT: InstanceQuery<'static> =

@@ -1,7 +1,7 @@
 use super::*;
+use crate::base::time::Millis;
 use crate::config::{ConfigKey, ExpectedVersion, GrayRule, MAX_BASE_BYTES, Md5};
 use crate::persist::{Command, MAX_INLINE, MemoryRows, UploadOp};
-use crate::time::Millis;
 
 const RETENTION: HistoryRetention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
 
@@ -177,7 +177,7 @@ fn the_audit_entry_of_a_proposal_names_each_configuration_once() {
     let names = |rows: &MemoryRows, command| {
         let Ok((changes, omitted)) =
             crate::persist::describe(rows, &Command::ConfigChange(Box::new(command)));
-        (Vec::from_iter(changes.iter().filter_map(crate::audit::ResourceChange::config)), omitted)
+        (Vec::from_iter(changes.iter().filter_map(crate::access::audit::ResourceChange::config)), omitted)
     };
     let proposal = |count: usize| ChangeCommand::Propose {
         id: "p".into(),

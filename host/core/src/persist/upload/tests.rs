@@ -1,7 +1,7 @@
 use super::*;
+use crate::base::time::Millis;
 use crate::config::{ConfigEdit, ConfigKey, ConfigOp, GrayRule, HistoryRetention, Md5};
 use crate::persist::{Command, MemoryRows};
-use crate::time::Millis;
 use std::collections::BTreeSet;
 
 fn key(name: &str) -> ConfigKey {

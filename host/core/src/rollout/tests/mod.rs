@@ -2,8 +2,8 @@ mod mutations;
 
 use super::RolloutStage::{Active, Paused, Probation, Ready, Shadow};
 use super::*;
-use crate::ids::ServiceKey;
-use crate::plugin::{Outcome, Target, Verdict};
+use crate::base::ids::ServiceKey;
+use crate::verdicts::plugin::{Outcome, Target, Verdict};
 use std::collections::BTreeSet;
 
 const LIMITS: fn() -> RolloutLimits = || RolloutLimits {

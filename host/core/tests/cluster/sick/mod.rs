@@ -7,14 +7,14 @@ mod restart;
 mod sites;
 
 use crate::scripted::Network;
-use muster_core::check_binding::{BindingScope, BoundCheck};
+use muster_core::checks::check_binding::{BindingScope, BoundCheck};
 use muster_core::cluster::fitness::Fitness;
+use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::naming::{
     Effect, GroupRole, InstanceQuery, Naming, ProbeReport, ServiceSnapshot, WriteKind,
 };
 use muster_core::persist::{Command, MemoryRows, RowChange};
-use muster_core::plugin::{Outcome, Verdict};
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::verdicts::plugin::{Outcome, Verdict};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //! Both have one service. The ports below [`EAST`] are in the west.
 
 use super::{Cluster, IP, STEP, Sickness, connection, id_of, service_of};
-use muster_core::check_binding::{BindingScope, BoundCheck};
+use muster_core::checks::check_binding::{BindingScope, BoundCheck};
+use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::naming::{InstanceList, Naming, NamingOptions, SiteUpdate};
 use muster_core::persist::{Command, RowChange};
-use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_core::sites::{Evacuation, EvacuationScope, Listing, Site, SiteService};
 use muster_core::{Instance, Millis, ServiceKey};
 use std::ops::Range;

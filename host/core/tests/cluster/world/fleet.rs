@@ -1,13 +1,13 @@
 //! A service under a check binding, with a pipeline that deploys, drains and stops its processes.
 
 use super::{Event, HOLD_ENDED_AT, InjectedBug, World};
-use muster_core::check_binding::{BindingScope, BoundCheck};
-use muster_core::check_state::CheckState;
+use muster_core::checks::check_binding::{BindingScope, BoundCheck};
 use muster_core::cluster::NodeId;
+use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::naming::{Heartbeat, ProbeJob, ServiceSnapshot};
 use muster_core::persist::Command;
-use muster_core::plugin::Outcome;
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::verdicts::check_state::CheckState;
+use muster_core::verdicts::plugin::Outcome;
 use muster_core::{ClientId, Instance, Listed, ServiceKey};
 use std::collections::BTreeMap;
 use std::ops::Range;

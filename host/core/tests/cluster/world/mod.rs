@@ -29,7 +29,7 @@ use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList, ReportFailure};
 use muster_core::events::{HealthHistory, ServiceTracker};
 use muster_core::naming::{ListTimeFloor, Naming, ServiceSnapshot, Subscription, TargetId};
-use muster_core::plugin::Outcome;
+use muster_core::verdicts::plugin::Outcome;
 use muster_core::{ClientId, Instance, ServiceKey};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};

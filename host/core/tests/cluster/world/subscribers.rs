@@ -7,11 +7,11 @@ use super::exemptions::{Exemption, RECOVERS_WITHIN};
 use super::fleet::shop;
 use super::invariants::Invariant;
 use super::{Event, InjectedBug, World, db, service};
+use muster_core::base::scope::Scope;
 use muster_core::naming::{
     CLOCK_TOLERANCE, Effect, InstanceQuery, ListTimes, PUSH_DELAY, PUSH_RETRY_DELAY, ServiceSnapshot,
     Subscription,
 };
-use muster_core::scope::Scope;
 use muster_core::{ClientId, Millis, ServiceKey};
 
 /// No provider has this address, so the ID of a subscriber's connection is never that of a provider's.

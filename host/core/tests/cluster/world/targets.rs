@@ -8,7 +8,7 @@ use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::naming::{Effect, InstanceList, ProbeJob, ProbeReport, TargetId};
 use muster_core::persist::{Command, MemoryRows, RowChange};
-use muster_core::plugin::{Outcome, Verdict};
+use muster_core::verdicts::plugin::{Outcome, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of persistent instances. The first five never fail; the checker of the first often has faults.

@@ -4,8 +4,8 @@ use super::api::{Api, UsedTenants, text};
 use super::configs::CONTENT_PAGE_SIZE;
 use crate::source::error::Error;
 use crate::source::record::Namespace;
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -7,10 +7,10 @@ use super::session::Reply;
 use crate::source::error::Error;
 use crate::source::notice::NoticeKind;
 use crate::source::record::{Instance, Service, ServiceName};
+use muster_core::base::ids::{GROUP_SEPARATOR, PUBLIC};
 use muster_core::config::canonical_namespace;
-use muster_core::ids::{GROUP_SEPARATOR, PUBLIC};
-use muster_core::instance::KEY_COPY;
-use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
+use muster_core::model::instance::KEY_COPY;
+use muster_core::model::service::{CheckerSettings, ClusterSettings, Selector};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use super::session::Reply;
 use crate::source::error::Error;
 use crate::source::record::{Instance, ServiceName};
 use http::Method;
-use muster_core::ids::GROUP_SEPARATOR;
+use muster_core::base::ids::GROUP_SEPARATOR;
 use serde_json::json;
 
 /// Result codes of a heartbeat, in v1 and v3. Source: Nacos `NamingResponseCode`, `ErrorCode`.

@@ -12,8 +12,8 @@ use crate::source::notice::Notice;
 use crate::source::record::{Instance, Record, ServiceName};
 use crate::source::selection::Selection;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of concurrent requests, which spares a server that is in production.

@@ -12,8 +12,8 @@ use crate::source::error::Error;
 use crate::source::normalize::{self, MIGRATION_USER};
 use crate::source::notice::{NoticeKind, Notices};
 use crate::source::record::{Config, Gray, Namespace, Permission, Record, RoleBinding, Version};
+use muster_core::base::ids::PUBLIC;
 use muster_core::config::{ConfigKey, GrayRule, canonical_namespace};
-use muster_core::ids::PUBLIC;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 

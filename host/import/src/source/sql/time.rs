@@ -4,7 +4,7 @@ use crate::source::error::Error;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
-use muster_core::time::Millis;
+use muster_core::base::time::Millis;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct InvalidTime;

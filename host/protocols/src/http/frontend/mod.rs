@@ -29,7 +29,7 @@ use muster_base::clock::Clock;
 use muster_base::request_trace::{self, RequestId, RequestTrace};
 use muster_base::status::NodeStatus;
 use muster_core::access::{AccessRequirement, Lockout, Principal};
-use muster_core::text::truncate_chars;
+use muster_core::base::text::truncate_chars;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};

@@ -1,7 +1,7 @@
 //! Fair sharing of a node's fuzzy watch patterns among its users.
 
 use arcstr::ArcStr;
-use muster_core::fuzzy::FuzzyPattern;
+use muster_core::model::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use std::collections::BTreeMap;
 

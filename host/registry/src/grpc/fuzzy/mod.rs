@@ -7,7 +7,7 @@ pub(super) use pattern::parse_service_key;
 
 use arcstr::ArcStr;
 use budget::{OwnedPattern, PatternAdmission};
-use muster_core::fuzzy::FuzzyPattern;
+use muster_core::model::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use muster_core::{Millis, ServiceKey};
 use muster_protocols::grpc::fuzzy::{SyncMessage, SyncType};

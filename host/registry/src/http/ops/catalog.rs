@@ -12,7 +12,7 @@ use http::StatusCode;
 use muster_api::naming::NacosServiceSummary;
 use muster_core::Listed;
 use muster_core::access::Principal;
-use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
+use muster_core::base::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::naming::{Calls, InstanceQuery, ServiceSnapshot};
 use muster_protocols::http::PageRequest;
 use muster_wasm::PluginHost;
@@ -203,7 +203,7 @@ pub(crate) fn instances_of_cluster(
 mod tests {
     use super::*;
     use muster_core::Instance;
-    use muster_core::service::ServiceMetadata;
+    use muster_core::model::service::ServiceMetadata;
 
     fn snapshot(threshold: f32, healthy: &[bool]) -> ServiceSnapshot {
         let instance = |(port, healthy): (usize, &bool)| {

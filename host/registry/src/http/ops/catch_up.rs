@@ -3,7 +3,7 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::forms;
-use muster_core::ids::ServiceKey;
+use muster_core::base::ids::ServiceKey;
 use muster_core::naming::ServiceSnapshot;
 
 /// Waits for a read barrier, unless the local state of `service` already `allows` the write.

@@ -2,10 +2,10 @@
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use muster_core::check_binding::BoundCheck;
-use muster_core::ids::ServiceKey;
-use muster_core::readiness::{KEY_READINESS, Readiness};
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
+use muster_core::base::ids::ServiceKey;
+use muster_core::checks::check_binding::BoundCheck;
+use muster_core::model::service::{CheckerSettings, ClusterSettings, KEY_HIDE_FAILING};
+use muster_core::verdicts::readiness::{KEY_READINESS, Readiness};
 
 /// Checks that the options of a binding would take effect.
 pub(crate) fn admit_binding(check: &BoundCheck) -> Result<(), ApiError> {

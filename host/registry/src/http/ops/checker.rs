@@ -11,13 +11,13 @@ use crate::http::forms;
 use muster_api::naming::{CheckType, DefaultCheckTiming, HealthChecker};
 use muster_api::reasons::ErrorReason;
 use muster_core::ServiceKey;
-use muster_core::named_check::{CheckSource, SelectedCheck};
-use muster_core::persist::PREVIOUS_RELEASE;
-use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
-use muster_core::readiness::KEY_READINESS;
-use muster_core::service::{
+use muster_core::checks::named_check::{CheckSource, SelectedCheck};
+use muster_core::model::service::{
     CheckerSettings, CheckerTooLarge, ClusterSettings, KEY_HIDE_FAILING, MAX_CHECKER_BYTES, NO_CHECKER,
 };
+use muster_core::persist::PREVIOUS_RELEASE;
+use muster_core::verdicts::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
+use muster_core::verdicts::readiness::KEY_READINESS;
 use muster_wasm::{HealthCheck, PluginHost, SettingsChange, SettingsReport};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -328,7 +328,7 @@ fn render_setting(kind: &str, key: &str, value: &str, descriptor: Option<&Descri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::SettingSpec;
+    use muster_core::verdicts::plugin::SettingSpec;
 
     fn checker(text: &str) -> CheckerSettings {
         read(text).unwrap()

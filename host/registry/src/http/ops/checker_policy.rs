@@ -6,7 +6,7 @@ use crate::http::error::ApiError;
 use http::StatusCode;
 use muster_api::reasons::ErrorReason;
 use muster_core::access::{Action, ResourceKind};
-use muster_core::plugin::{Descriptor, Settings};
+use muster_core::verdicts::plugin::{Descriptor, Settings};
 use muster_settings::plugin_secrets::parse_reference;
 use muster_wasm::HealthCheck;
 

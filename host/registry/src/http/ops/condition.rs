@@ -12,7 +12,7 @@ use http::StatusCode;
 use muster_api::reasons::ErrorReason;
 use muster_core::ServiceKey;
 use muster_core::cluster::owner::hash;
-use muster_core::service::ServiceMetadata;
+use muster_core::model::service::ServiceMetadata;
 use muster_wasm::PluginHost;
 use serde_json::json;
 use tokio::sync::MutexGuard;

@@ -19,11 +19,11 @@ use muster_api::naming::UpdatedInstances;
 use muster_base::log_limit::LogLimit;
 use muster_core::Listed;
 use muster_core::Millis;
-use muster_core::ids::{ClientId, ServiceKey};
-use muster_core::instance::{Instance, Overlay};
+use muster_core::base::ids::{ClientId, ServiceKey};
+use muster_core::model::instance::{Instance, Overlay};
+use muster_core::model::validate;
 use muster_core::naming::{Heartbeat, HeartbeatReply, ServiceSnapshot, Subscription};
 use muster_core::persist::MetadataEdit;
-use muster_core::validate;
 use muster_protocols::http::HttpResult;
 use serde::Serialize;
 use std::collections::HashSet;
@@ -428,7 +428,7 @@ pub(crate) struct InstanceStatuses {
 
 /// Returns the statuses of the service `[namespace##]group@@name` (N085).
 pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<InstanceStatuses, ApiError> {
-    let (namespace, grouped) = key.split_once("##").unwrap_or((muster_core::ids::PUBLIC, key));
+    let (namespace, grouped) = key.split_once("##").unwrap_or((muster_core::base::ids::PUBLIC, key));
     let service = ServiceKey::from_grouped(namespace, grouped);
     call.authorize(&service)?;
     let published = call.app.lists.current(&service)?;

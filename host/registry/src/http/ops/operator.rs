@@ -11,7 +11,7 @@ use crate::naming::WriteError;
 use http::StatusCode;
 use muster_api::naming::{NamingMetricCounts, NamingMetrics, ResponsibleMember};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
-use muster_core::switches::Switches;
+use muster_core::model::switches::Switches;
 use muster_protocols::http::HttpResult;
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -6,9 +6,9 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::params::BoolSyntax;
-use muster_core::ids::ServiceKey;
-use muster_core::instance::Metadata;
-use muster_core::service::ServiceMetadata;
+use muster_core::base::ids::ServiceKey;
+use muster_core::model::instance::Metadata;
+use muster_core::model::service::ServiceMetadata;
 
 const PREFIX: &str = "muster.";
 

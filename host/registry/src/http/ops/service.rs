@@ -13,17 +13,17 @@ use muster_api::naming::{
 };
 use muster_api::reasons::ErrorReason;
 use muster_core::access::{Action, Principal};
-use muster_core::check_timing;
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::health::CheckRules;
-use muster_core::ids::ServiceKey;
-use muster_core::instance::Metadata;
-use muster_core::naming::ServiceSnapshot;
-use muster_core::readiness::{HOLD_BACK, KEY_READINESS};
-use muster_core::service::{
+use muster_core::base::ids::ServiceKey;
+use muster_core::checks::check_timing;
+use muster_core::checks::health::CheckRules;
+use muster_core::model::instance::Metadata;
+use muster_core::model::service::{
     CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_EMPTY_BY, KEY_HIDE_FAILING, KEY_KEEP,
     KEY_MAY_BE_EMPTY, KEY_RETIRED_AT, ServiceMetadata,
 };
+use muster_core::naming::ServiceSnapshot;
+use muster_core::verdicts::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
+use muster_core::verdicts::readiness::{HOLD_BACK, KEY_READINESS};
 use muster_protocols::http::HttpResult;
 use muster_settings::MetadataOwner;
 use muster_wasm::PluginHost;

@@ -14,7 +14,7 @@ use crate::naming::{PublishedServices, SortedKeys};
 use http::StatusCode;
 use muster_core::ServiceKey;
 use muster_core::access::{Action, Principal};
-use muster_core::ids::split_grouped;
+use muster_core::base::ids::split_grouped;
 use muster_protocols::async_handler;
 use muster_protocols::http::accepts_gzip;
 use percent_encoding::percent_decode_str;

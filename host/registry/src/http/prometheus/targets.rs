@@ -2,7 +2,7 @@
 
 use super::labels::LabelNames;
 use muster_core::ServiceKey;
-use muster_core::instance::Instance;
+use muster_core::model::instance::Instance;
 use muster_core::naming::ServiceSnapshot;
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};

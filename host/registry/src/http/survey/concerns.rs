@@ -3,8 +3,8 @@
 use super::situation::Survey;
 use crate::http::NamingApi;
 use muster_cluster::{Aggregated, MissingMember, RequestKind};
-use muster_core::concern::Concern;
 use muster_core::events::InstanceAddress;
+use muster_core::verdicts::concern::Concern;
 use muster_core::{Instance, ServiceKey};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

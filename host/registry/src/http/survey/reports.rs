@@ -2,9 +2,9 @@
 
 use crate::http::NamingApi;
 use muster_core::ServiceKey;
-use muster_core::concern::Concern;
 use muster_core::incidents::Situation;
 use muster_core::naming::SubscribedApplications;
+use muster_core::verdicts::concern::Concern;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of services in each list of a report.

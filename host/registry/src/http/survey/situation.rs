@@ -9,7 +9,7 @@ use crate::http::error::ApiError;
 use muster_api::views::ServiceSummary;
 use muster_base::clock::Clock;
 use muster_cluster::{Aggregated, MissingMember, RequestKind, fits_in_response};
-use muster_core::audit::AuditLogKind;
+use muster_core::access::audit::AuditLogKind;
 use muster_core::events::{HealthHistory, InstanceOutage, SharedOutages};
 use muster_core::incidents::{self, Grouping, LoggedFailures, Recollection, ServiceSituation, Situation};
 use muster_core::naming::ServiceSnapshot;

@@ -7,7 +7,7 @@ use crate::http::ops::service;
 use muster_core::ServiceKey;
 use muster_core::events::ServiceStates;
 use muster_core::naming::{ServiceSnapshot, ServiceState};
-use muster_core::site_views::{CallDestination, DestinationReason};
+use muster_core::views::sites::{CallDestination, DestinationReason};
 use std::sync::Arc;
 
 /// The states of services as this member knows them.

@@ -12,7 +12,7 @@ use crate::http::{forms, long_reply};
 use muster_api::naming::ServiceSelector;
 use muster_cluster::Aggregated;
 use muster_core::ServiceKey;
-use muster_core::instance::Metadata;
+use muster_core::model::instance::Metadata;
 use muster_protocols::async_handler;
 use muster_protocols::http::PageRequest;
 use serde::ser::SerializeStruct;

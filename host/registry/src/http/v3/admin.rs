@@ -16,7 +16,7 @@ use muster_api::naming::{
 };
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
-use muster_core::ids::ClientId;
+use muster_core::base::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::http::V3;
 use muster_protocols::{async_handler, route};

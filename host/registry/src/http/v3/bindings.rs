@@ -14,15 +14,15 @@ use muster_api::naming::{
 };
 use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
-use muster_core::check_binding::{
+use muster_core::base::scope::Scope;
+use muster_core::checks::check_binding::{
     BindingScope, BoundCheck, MAX_CHECK_BINDINGS, MAX_NAME_BYTES, StoredBinding,
 };
-use muster_core::check_timing;
-use muster_core::health::CheckRules;
+use muster_core::checks::check_timing;
+use muster_core::checks::health::CheckRules;
+use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::persist::Command;
-use muster_core::readiness::Readiness;
-use muster_core::scope::Scope;
-use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_core::verdicts::readiness::Readiness;
 use muster_protocols::http::V3;
 use muster_protocols::route;
 use serde_json::json;

@@ -10,13 +10,13 @@ use muster_api::naming::{
     BindingComparison, ComparedService, MAX_COMPARISON_MILLIS, PlannedChecks, format_address,
 };
 use muster_core::ServiceKey;
-use muster_core::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
-use muster_core::facts::{LIKELY_MISTAKE, changed_role};
-use muster_core::health::CheckRules;
-use muster_core::named_check::SelectedCheck;
+use muster_core::checks::check_binding::{BindingScope, BoundCheck, MAX_CHECK_BINDINGS, StoredBinding};
+use muster_core::checks::health::CheckRules;
+use muster_core::checks::named_check::SelectedCheck;
+use muster_core::model::service::CheckerSettings;
 use muster_core::naming::{CoveredInstance, ProbeReport};
-use muster_core::plugin::{Outcome, PluginKind, Verdict};
-use muster_core::service::CheckerSettings;
+use muster_core::verdicts::facts::{LIKELY_MISTAKE, changed_role};
+use muster_core::verdicts::plugin::{Outcome, PluginKind, Verdict};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,10 +8,10 @@ use muster_api::plugins::{
 };
 use muster_core::Millis;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
-use muster_core::check_binding::ANY;
+use muster_core::checks::check_binding::ANY;
 use muster_core::persist::Command;
-use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{BoundNames, FilterBinding, PluginOp};
+use muster_core::verdicts::plugin::{PluginKind, Settings};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
 use muster_rollout::RolloutError;

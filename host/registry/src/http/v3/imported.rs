@@ -8,7 +8,7 @@ use crate::http::router::{HttpResult, Table};
 use crate::naming::WriteError;
 use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedInstance};
 use muster_core::persist::outcome::CreateOutcome;
-use muster_core::{Instance, validate};
+use muster_core::{Instance, model::validate};
 use muster_protocols::async_handler;
 use muster_protocols::http::{Unchanged, V3, respond};
 

@@ -10,7 +10,7 @@ use http::StatusCode;
 use muster_api::naming::RemoveOverrides;
 use muster_base::shell;
 use muster_core::ServiceKey;
-use muster_core::instance::Instance;
+use muster_core::model::instance::Instance;
 use muster_core::naming::OverrideField;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;

@@ -11,7 +11,7 @@ use muster_api::import::{
 use muster_api::reasons::ErrorReason;
 use muster_cluster::RequestKind;
 use muster_core::naming::{ImportLifetime, InstanceImportError};
-use muster_core::{Instance, Millis, ServiceKey, ids, validate};
+use muster_core::{Instance, Millis, ServiceKey, base::ids, model::validate};
 use muster_protocols::async_handler;
 use muster_protocols::http::{self, Unchanged, V3};
 use serde::{Deserialize, Serialize};

@@ -14,10 +14,10 @@ use muster_api::naming::{
 use muster_cluster::{Aggregated, missing_members};
 use muster_core::Listed;
 use muster_core::access::Action;
-use muster_core::instance::Instance;
-use muster_core::named_check::{CheckSource, SelectedCheck};
+use muster_core::checks::named_check::{CheckSource, SelectedCheck};
+use muster_core::model::instance::Instance;
 use muster_core::naming::{Origins, OverriddenInstance, ServiceSnapshot};
-use muster_core::readiness::Readiness;
+use muster_core::verdicts::readiness::Readiness;
 use muster_protocols::http::{V3, respond};
 use muster_protocols::{async_handler, route};
 use serde::{Serialize, Serializer};

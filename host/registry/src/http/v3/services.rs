@@ -18,8 +18,8 @@ use muster_api::views::{
 use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_core::ClientId;
 use muster_core::access::Action;
+use muster_core::model::service::ServiceMetadata;
 use muster_core::naming::{DecidedInstance, ServiceSnapshot};
-use muster_core::service::ServiceMetadata;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
 use std::collections::BTreeMap;

@@ -9,9 +9,9 @@ use crate::http::{forms, gate};
 use crate::naming::WriteError;
 use muster_api::naming::{ServiceChangeKind, ValidateServiceChange};
 use muster_core::access::Action;
+use muster_core::model::service::{CheckerSettings, ClusterSettings, NO_CHECKER};
+use muster_core::model::validate;
 use muster_core::naming::{Naming, RegisterError};
-use muster_core::service::{CheckerSettings, ClusterSettings, NO_CHECKER};
-use muster_core::validate;
 use muster_protocols::http::V3;
 use muster_protocols::route;
 

@@ -4,7 +4,7 @@ use super::all;
 use super::text::Scrape;
 use muster_core::ServiceKey;
 use muster_core::naming::{Protection, ServiceState};
-use muster_core::site_views::{CallDestination, DestinationReason};
+use muster_core::views::sites::{CallDestination, DestinationReason};
 use muster_registry::http::survey::StateView;
 use muster_registry::naming::PublishedServices;
 use std::cmp::Reverse;

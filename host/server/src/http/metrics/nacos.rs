@@ -11,7 +11,7 @@ use crate::status::DurableStatus;
 use muster_base::machine::SystemLoad;
 use muster_config::ListenerCounts;
 use muster_core::naming::NamingCounters;
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use muster_protocols::grpc::{GrpcRequestStats, GrpcServer};
 use muster_protocols::http::router::RouteStats;
 use muster_protocols::request_stats::RequestTotals;

@@ -10,8 +10,8 @@ use muster_api::migration::MigrationSummary;
 use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::ServiceKey;
-use muster_core::host_drain::{HostDrain, HostDrains};
 use muster_core::migration::MAX_LAG;
+use muster_core::model::host_drain::{HostDrain, HostDrains};
 use muster_core::sites::Evacuation;
 use serde_json::json;
 

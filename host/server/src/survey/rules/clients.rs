@@ -9,9 +9,9 @@ use muster_api::views::ServiceSummary;
 use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::Millis;
-use muster_core::concern::{Concern, ConcernKind};
 use muster_core::config::ConfigKey;
 use muster_core::naming::{ServiceState, ServiceStatus};
+use muster_core::verdicts::concern::{Concern, ConcernKind};
 use std::collections::BTreeMap;
 
 /// Returns the problems of a service. `since` is when it got into its state.

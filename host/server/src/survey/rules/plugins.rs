@@ -6,7 +6,7 @@ use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
 use muster_base::shell;
 use muster_core::Millis;
-use muster_core::plugin_failure::{FailureKind, LastingFailures, PluginFailure};
+use muster_core::cluster::plugin_failure::{FailureKind, LastingFailures, PluginFailure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members' reports on one plugin.

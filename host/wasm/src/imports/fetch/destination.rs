@@ -3,7 +3,7 @@
 use crate::bindings::since_v0_1_8::fetch::FetchError;
 use crate::net::tls::TlsHandshake;
 use http::Uri;
-use muster_core::network::parse_ip_literal;
+use muster_core::base::network::parse_ip_literal;
 use std::net::SocketAddr;
 
 /// Maximum response body for a lookup or hook, in bytes.

@@ -25,7 +25,7 @@ use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, Respons
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
 use destination::{FetchDestination, FetchPeer, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint};
-use muster_core::plugin::SettingError;
+use muster_core::verdicts::plugin::SettingError;
 use request::{OutgoingRequest, prepare};
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};

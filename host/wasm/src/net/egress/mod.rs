@@ -4,7 +4,7 @@
 //! No I/O happens here. The policy is evaluated on the exact address and port dialled next, so DNS rebinding
 //! has no effect.
 
-pub(crate) use muster_core::host_rule::HostRule;
+pub(crate) use muster_core::base::host_rule::HostRule;
 use std::{collections::BTreeSet, net::IpAddr};
 
 /// Hosts that one plugin may reach besides its target. If either list is empty, all are denied.

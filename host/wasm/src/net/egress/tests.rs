@@ -1,6 +1,6 @@
 use super::*;
 use ipnet::IpNet;
-use muster_core::network::{RESTRICTED_NETWORKS, restricted_network};
+use muster_core::base::network::{RESTRICTED_NETWORKS, restricted_network};
 use proptest::prelude::*;
 use serde::Deserialize;
 use std::net::Ipv4Addr;

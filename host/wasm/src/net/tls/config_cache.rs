@@ -4,7 +4,7 @@
 use super::identity::{ObservedResolver, Validity};
 use super::{GuestTlsOptions, pem, setting_value};
 use muster_client::verifier;
-use muster_core::plugin::{SettingError, Settings};
+use muster_core::verdicts::plugin::{SettingError, Settings};
 use parking_lot::Mutex;
 use rustls::{ClientConfig, Error, client::Resumption};
 use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};

@@ -161,7 +161,7 @@ impl TlsHandshake {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::plugin::Settings;
+    use muster_core::verdicts::plugin::Settings;
     use std::sync::Arc;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::{TcpListener, TcpStream};

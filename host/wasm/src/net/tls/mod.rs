@@ -9,7 +9,7 @@ mod pem;
 use super::task::on_task;
 use config_cache::CONFIGS;
 use identity::{ClientIdentity, observe_request};
-use muster_core::plugin::{SettingError, Settings};
+use muster_core::verdicts::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde_json::{Value, json};
 use std::{io, sync::Arc};

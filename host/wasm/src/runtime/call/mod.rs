@@ -24,7 +24,7 @@ use faults::{
     attribute_to_denial, attribute_to_shortage, guest_error, instantiation_error, late_response_error,
     overloaded, report_backtrace, starved, trap_error,
 };
-use muster_core::plugin::PluginKind;
+use muster_core::verdicts::plugin::PluginKind;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::Duration;

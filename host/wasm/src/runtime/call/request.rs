@@ -12,7 +12,7 @@ use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplay;
 use crate::sandbox::world::Exports;
 use crate::trace::TraceTape;
-use muster_core::plugin::Settings;
+use muster_core::verdicts::plugin::Settings;
 use std::sync::Arc;
 use std::time::Duration;
 use wasmtime::Store;

@@ -15,7 +15,7 @@ use crate::bindings::since_v0_1_8::fetch::{self, Request, Response};
 use crate::net::connection::{ConnectMode, TargetConnection};
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::connection_pool::PooledConnection;
-use muster_core::plugin::{Settings, Verdict};
+use muster_core::verdicts::plugin::{Settings, Verdict};
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},

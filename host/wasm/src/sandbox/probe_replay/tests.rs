@@ -1,6 +1,6 @@
 use super::*;
 use crate::bindings::since_v0_1_8::fetch::Response;
-use muster_core::plugin::Outcome;
+use muster_core::verdicts::plugin::Outcome;
 
 /// Returns the prefix recorded from these calls, each paired with whether it succeeded.
 fn recorded(calls: Vec<(PrefixCall, bool)>) -> Option<String> {

@@ -1,10 +1,10 @@
 //! The instances of other sites in a snapshot.
 
 use super::ServiceSnapshot;
-use crate::instance_list::InstanceList;
+use crate::base::time::Millis;
+use crate::model::instance_list::InstanceList;
 use crate::naming::lists::capacity::Capacity;
 use crate::sites::{SiteService, SiteState};
-use crate::time::Millis;
 use arcstr::ArcStr;
 use std::sync::{Arc, OnceLock};
 

@@ -3,15 +3,15 @@
 pub(in crate::naming) mod copies;
 
 use self::copies::Fallback;
-use crate::health::CheckRules;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
-use crate::instance_list::InstanceList;
-use crate::listed::Listed;
-use crate::named_check::SelectedCheck;
+use crate::base::ids::ServiceKey;
+use crate::checks::health::CheckRules;
+use crate::checks::named_check::SelectedCheck;
+use crate::model::instance::Instance;
+use crate::model::instance_list::InstanceList;
+use crate::model::listed::Listed;
+use crate::model::retirement::Retirement;
+use crate::model::service::ServiceMetadata;
 use crate::primary::PrimaryRecord;
-use crate::retirement::Retirement;
-use crate::service::ServiceMetadata;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -152,7 +152,9 @@ impl ServiceSnapshot {
 
     /// Returns whether it declares a single primary, or its check implies one and has seen a replica.
     pub fn has_single_primary(&self) -> bool {
-        self.metadata.as_ref().is_some_and(|stored| crate::facts::declares_single_primary(&stored.metadata))
+        self.metadata
+            .as_ref()
+            .is_some_and(|stored| crate::verdicts::facts::declares_single_primary(&stored.metadata))
             || self.primary_record().is_some_and(|record| !record.is_dormant())
     }
 

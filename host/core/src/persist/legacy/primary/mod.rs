@@ -10,11 +10,11 @@ mod tests;
 pub use rules::{PrimaryOp, PrimaryRecord, RoleReport};
 pub use server::{PrimaryClaim, ServerObservation, ServerRecord};
 
-use crate::facts;
-use crate::ids::ServiceKey;
+use crate::base::ids::ServiceKey;
+use crate::base::time::Millis;
 use crate::persist::primary::{self, Applied, ListedServer};
 use crate::persist::{Reply, Rows, StoredRecord};
-use crate::time::Millis;
+use crate::verdicts::facts;
 
 pub(in crate::persist) fn run<R: Rows>(
     rows: &R,

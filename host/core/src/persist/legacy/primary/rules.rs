@@ -1,9 +1,9 @@
 //! The record, and the rules by which it moves.
 
 use super::server::{PrimaryClaim, ServerObservation, ServerRecord};
+use crate::base::time::Millis;
 use crate::primary::{MAX_SERVERS, NotWritable, RecordedServer, address_of};
-use crate::roles::Role;
-use crate::time::Millis;
+use crate::verdicts::roles::Role;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! What the record of a primary holds about each server.
 
-use crate::roles::Role;
+use crate::verdicts::roles::Role;
 use serde::{Deserialize, Serialize};
 
 /// The claim of a server to the record, which follows from its past roles.

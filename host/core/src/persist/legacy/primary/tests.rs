@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::primary::{MAX_SERVERS, NotWritable, RecordedServer};
-use crate::roles::Role;
+use crate::verdicts::roles::Role;
 
 const WRITABLE: ServerObservation =
     ServerObservation { role: Some(Role::Primary), ..ServerObservation::PASSING };

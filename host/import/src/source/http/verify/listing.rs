@@ -2,7 +2,7 @@
 
 use super::side::{Endpoint, Fault, Generation, Name, Side, namespace, tenant};
 use http::StatusCode;
-use muster_core::ids::PUBLIC;
+use muster_core::base::ids::PUBLIC;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

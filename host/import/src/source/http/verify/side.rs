@@ -3,7 +3,7 @@
 use crate::source::http::Server;
 use bytes::Bytes;
 use http::StatusCode;
-use muster_core::ids::{GROUP_SEPARATOR, PUBLIC};
+use muster_core::base::ids::{GROUP_SEPARATOR, PUBLIC};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

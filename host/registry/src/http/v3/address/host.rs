@@ -6,7 +6,7 @@ use crate::http::{NamingApi, long_reply};
 use crate::naming::NamingError;
 use muster_api::naming::{AddressInstance, CheckProgress, DrainRefusal, InstanceState};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
-use muster_core::host_drain::HostDrain;
+use muster_core::model::host_drain::HostDrain;
 use muster_core::naming::{Naming, Origins, OverriddenInstance, ServiceSnapshot, UnfitReplacements};
 use muster_core::persist::Command;
 use muster_core::{Instance, ServiceKey};

@@ -11,7 +11,7 @@ use futures_util::future::try_join_all;
 use muster_api::naming::DrainRefusal;
 use muster_api::reasons::{ErrorReason, HasReason};
 use muster_cluster::RequestKind;
-use muster_core::audit::AuditActor;
+use muster_core::access::audit::AuditActor;
 use muster_raft::{AuditContext, ProposeError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

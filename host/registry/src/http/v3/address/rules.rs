@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use http::StatusCode;
 use muster_api::naming::{AddressInstance, EndHostDrain, ListHostDrains};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
-use muster_core::host_drain::{HostDrain, MAX_HOST_DRAINS, canonical_host};
+use muster_core::model::host_drain::{HostDrain, MAX_HOST_DRAINS, canonical_host};
 use muster_core::persist::Command;
 
 /// Maximum length of a host name, which is above that of a namespace id.

@@ -10,13 +10,13 @@ use muster_api::explain::{
 };
 use muster_base::clock::Clock;
 use muster_core::Instance;
-use muster_core::facts::FACT_PREFIX;
-use muster_core::listed::Health;
-use muster_core::listed::{FactAge, Listed};
+use muster_core::model::listed::Health;
+use muster_core::model::listed::{FactAge, Listed};
 use muster_core::naming::{
     self, Calls, Decision, ExclusionStep, HealthExplanation, InstanceQuery, Protection, ServiceSnapshot,
     ThresholdCheck,
 };
+use muster_core::verdicts::facts::FACT_PREFIX;
 use serde_json::Number;
 
 fn profile(HealthExplanation { profile, origins, .. }: &HealthExplanation) -> CheckProfile {
@@ -273,10 +273,10 @@ const fn step_kind(step: ExclusionStep) -> ListStepKind {
 mod tests {
     use super::*;
     use crate::filters::FilterResult;
-    use muster_core::health::CheckRules;
+    use muster_core::checks::health::CheckRules;
+    use muster_core::model::service::ServiceMetadata;
+    use muster_core::model::switches::Switches;
     use muster_core::naming::QueryResult;
-    use muster_core::service::ServiceMetadata;
-    use muster_core::switches::Switches;
     use muster_core::{Millis, ServiceKey};
     use muster_settings::FilterPolicy;
     use serde_json::json;
@@ -293,7 +293,7 @@ mod tests {
             checker: Some("TCP".into()),
             is_skipped_batch: false,
             check_port: None,
-            check_source: muster_core::named_check::CheckSource::Default,
+            check_source: muster_core::checks::named_check::CheckSource::Default,
             profile,
             origins,
             probe: None,
