@@ -134,6 +134,6 @@ impl Naming {
         let updates = self.checks.take_updates();
         self.deliver_updates(now, updates, true);
         self.dirty.extend(std::mem::take(&mut self.registry.changed_records));
-        self.dirty.extend(self.checks.take_remasked());
+        self.dirty.extend(self.checks.take_changed_lists());
     }
 }

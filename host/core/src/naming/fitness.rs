@@ -27,15 +27,12 @@ impl Naming {
             self.retention.disconnected_at = Some(now);
         }
         self.no_quorum_since = (!fitness.has_quorum).then(|| self.no_quorum_since.unwrap_or(now));
-        self.checks.set_cut_off(now, !fitness.is_fresh());
+        let was_disconnected = self.checks.freshness().is_disconnected();
+        let freshness = self.checks.freshness().after(now, fitness);
+        self.checks.set_freshness(now, freshness);
         self.checks.set_starting(now, !fitness.has_caught_up);
         self.adjust_hold(now);
-        let was_alone = self.checks.is_alone();
-        let is_alone = fitness.is_disconnected || (was_alone && !fitness.is_fresh());
-        if is_alone != was_alone {
-            self.checks.set_alone(now, is_alone);
-        }
-        if previous.is_withdrawn != fitness.is_withdrawn || is_alone != was_alone {
+        if previous.is_withdrawn != fitness.is_withdrawn || freshness.is_disconnected() != was_disconnected {
             self.update_ring(now);
         }
         if [true, false].into_iter().any(|kind| fitness.serves_list(kind) && !previous.serves_list(kind)) {

@@ -54,7 +54,7 @@ impl Naming {
 
     /// Returns how the instances that this node probes differ from the services that are `known`
     /// to be unchecked.
-    pub fn unchecked_report(&mut self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
+    pub fn unchecked_report(&self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
         self.checks.unchecked_report(&self.registry, known)
     }
 
@@ -64,7 +64,7 @@ impl Naming {
         after: Option<&ServiceKey>,
         max: usize,
     ) -> Vec<(ServiceKey, Vec<Concern>)> {
-        self.checks.service_concerns(after, max)
+        self.checks.evaluator().service_concerns(after, max)
     }
 
     /// Returns up to `max` concerns of the instances that this node probes, by [`Instance::metadata_id`].
@@ -73,7 +73,7 @@ impl Naming {
     }
 
     pub(super) fn select_check(&self, service: &ServiceKey, instance: &Instance) -> SelectedCheck {
-        self.checks.select(self.registry.view(service), instance)
+        self.checks.selector().select(self.registry.view(service), instance)
     }
 
     /// Returns the parameters of `check`, and the origin of each.
@@ -83,7 +83,7 @@ impl Naming {
         cluster: &str,
         check: &SelectedCheck,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
-        let (profile, mut origins) = self.checks.profile(service, cluster, check);
+        let (profile, mut origins) = self.checks.selector().profile(service, cluster, check);
         if let CheckSource::Binding { scope } = &check.source {
             // A binding stores its timing in the same form as a service cluster.
             for origin in origins.iter_mut().filter(|origin| origin.is_set_by_check) {
@@ -105,7 +105,7 @@ impl Naming {
         metadata.clusters.insert(instance.cluster.to_string(), settings.clone());
         let has_primary_record = metadata.records_primary();
         let check = SelectedCheck { settings, has_primary_record, ..SelectedCheck::default() };
-        let (profile, _) = self.checks.profile(service, &instance.cluster, &check);
+        let (profile, _) = self.checks.selector().profile(service, &instance.cluster, &check);
         (check.target(service, instance), Arc::new(check.settings.checker), profile.timeout)
     }
 

@@ -263,10 +263,10 @@ impl Naming {
         self.revision += 1;
         self.registry.repair_draft(service);
         let overlay_presence = self.registry.take_overlay_presence(service);
-        let primary = self.checks.primary_rules(service);
+        let primary = self.checks.roles().primary_rules(service);
         let corrections = ListCorrections {
-            masks: self.checks.masks(service),
-            own_verdicts: self.checks.own_verdicts(service),
+            masks: self.checks.roles().masks(service),
+            own_verdicts: self.checks.evaluator().own_verdicts(service),
             primary: primary.as_ref(),
         };
         let instances = self.registry.list(service, corrections);
@@ -306,10 +306,9 @@ impl Naming {
         }
         self.push_due(now);
         self.suspect_replaced(now);
-        self.checks.withdraw_leftovers(&self.registry, self.is_loaded());
         let absence_expiry = (!self.is_in_restart_hold(now)).then_some(self.options.metadata_expiry);
         let known = RegistryKnowledge { is_loaded: self.is_loaded(), absence_expiry };
-        self.checks.review_primaries(now, &self.registry, known);
+        self.checks.review_services(now, &self.registry, known);
         self.checks.take_effects(now, &mut self.effects);
         self.effects.extend(std::mem::take(&mut self.fallbacks.is_read_due).then_some(Effect::ReadSites));
         self.announce_writes();

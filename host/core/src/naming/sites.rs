@@ -150,7 +150,7 @@ impl Naming {
         let threshold = self.registry.metadata.get(service).map_or(0.0, |stored| stored.protect_threshold);
         let inputs = CapacityInputs {
             threshold: (self.options.protection != Protection::Off).then_some(threshold),
-            own_verdicts: self.checks.own_verdicts(service),
+            own_verdicts: self.checks.evaluator().own_verdicts(service),
         };
         let Fallbacks { reads, capacities, is_read_due, .. } = &mut self.fallbacks;
         let mut tracker = capacities.remove(service).unwrap_or_default();

@@ -5,6 +5,24 @@
 //! the others. It does so only while a better member is known, so that a fault that all members share takes
 //! none out of service. The exceptions are members that have nothing to serve: those without data, and those
 //! whose identity is rejected.
+//!
+//! These are all the conditions of a member. Code, comments and messages use each word in this sense only:
+//!
+//! | a member is | if | see |
+//! |---|---|---|
+//! | fit | it has no defect, and has a quorum | [`Fitness::is_fit`] |
+//! | isolated | it has no defect, and no quorum | [`Fitness::as_str`] |
+//! | unfit | it is starting, stale, refused, removed, missing a key or damaged | [`Defect`] |
+//! | withdrawn | it is unfit, and leaves its clients and checks to the others | [`Fitness::is_withdrawn`] |
+//! | ready | load balancers should send it clients | [`Fitness::is_ready`] |
+//! | current | it has caught up since its start, and is not withdrawn | [`Fitness::is_current`] |
+//! | fresh | it is current, has a quorum and is not stale | [`Fitness::is_fresh`] |
+//! | behind | it is not fresh | `Freshness` |
+//! | disconnected | it is ready, but has no quorum and no connections to a majority | `Freshness` |
+
+mod freshness;
+
+pub(crate) use freshness::{ELECTION_GRACE, Freshness};
 
 use super::lag::{Backlog, Lag, STALE_AFTER};
 use crate::Millis;

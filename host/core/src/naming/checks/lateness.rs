@@ -1,4 +1,7 @@
-//! Whether checks are late because they wait for other checks.
+//! Remembers that probes have started late, because they waited for other probes.
+//!
+//! `muster status` and the metrics report the delay, since it also delays the detection of failures. For
+//! example, a delay of 4 s at 10:00:00 is reported until 10:00:15.
 
 use crate::base::time::Millis;
 
@@ -9,7 +12,7 @@ const REPORT_DURATION: Millis = Millis::from_secs(15);
 
 /// The latest delay that is reported, and when it occurred.
 #[derive(Debug, Default)]
-pub(super) struct Lateness(Option<(Millis, Millis)>);
+pub(in crate::naming) struct Lateness(Option<(Millis, Millis)>);
 
 impl Lateness {
     /// Records that a probe or a request for second opinions started later than its settings allow.

@@ -1,13 +1,12 @@
-//! The instance that a check is about, with its service.
+//! The instance that a check is about, with its service. All parts of the checks read the committed state of
+//! an instance through a [`Subject`].
 
-use super::HealthChecks;
 use crate::base::ids::ClientId;
 use crate::model::instance::{Instance, KEY_WARNING, Overlay};
-use crate::naming::TargetId;
-use crate::naming::registry::{Registry, ServiceView};
+use crate::naming::registry::ServiceView;
 use crate::verdicts::facts;
 
-/// An instance as it was registered, with its service.
+/// An instance as its client registered it, with its service.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::naming) struct Subject<'a> {
     pub service: ServiceView<'a>,
@@ -20,22 +19,25 @@ impl<'a> Subject<'a> {
         Some(Self { service, instance: service.entry?.publications.get(client)?.instances.get(position)? })
     }
 
+    /// Returns the instance's overlay: the committed values that operators and checks have added to it.
     pub(super) fn overlay(self) -> Option<&'a Overlay> {
         self.service.overlays?.get(&self.instance.metadata_id())
     }
 
-    pub(super) fn stamp(self, key: &str) -> Option<&'a str> {
+    /// Returns the overlay's metadata value under `key`.
+    pub(super) fn overlay_value(self, key: &str) -> Option<&'a str> {
         self.overlay()?.metadata.get(key)
     }
 
-    /// Returns whether any client publishes it.
+    /// Returns whether any client publishes the instance. A client that reconnects publishes it twice for a
+    /// while, so the end of one publication is not the end of the instance.
     pub(super) fn is_registered(self) -> bool {
         let Self { service, instance } = self;
         let entry = service.entry.filter(|entry| entry.may_list(&instance.ip, instance.port));
         entry.is_some_and(|entry| entry.instances().any(|other| other.sort_key() == instance.sort_key()))
     }
 
-    /// Returns its committed health according to checks.
+    /// Returns the instance's committed health according to checks.
     pub(super) fn is_healthy(self) -> bool {
         if self.instance.ephemeral {
             !self.overlay().is_some_and(Overlay::is_failed)
@@ -44,24 +46,20 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Returns whether its metadata shows a warning.
+    /// Returns whether the instance's metadata shows a warning.
     pub(super) fn shows_warning(self) -> bool {
-        self.overlay().is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some())
+        self.overlay_value(KEY_WARNING).is_some()
     }
 
-    /// Returns whether its service declares that it has one primary.
+    /// Returns whether the service declares that it has one primary.
     pub(super) fn expects_single_primary(self) -> bool {
         self.service.metadata.is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
     }
 }
 
-impl HealthChecks {
-    pub(super) fn subject<'a>(&self, registry: &'a Registry, id: TargetId) -> Option<Subject<'a>> {
-        if self.saved.contains(id) {
-            return self.saved_subject(registry, id);
-        }
-        let probe = self.probes.get(id)?;
-        let (key, _) = registry.services.get_key_value(&probe.service)?;
-        Subject::published_by(&probe.client, registry.view(key), probe.position)
-    }
+/// Returns an ephemeral instance with this [`Instance::metadata_id`], such as `10.0.0.2:8080:DEFAULT`.
+pub(super) fn instance_with_id(id: &str) -> Option<Instance> {
+    let (address, cluster) = id.rsplit_once(':')?;
+    let (ip, port) = address.rsplit_once(':')?;
+    Some(Instance { cluster: cluster.into(), ..Instance::new(ip, port.parse().ok()?) })
 }

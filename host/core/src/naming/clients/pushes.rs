@@ -148,9 +148,13 @@ impl Naming {
                 continue;
             }
             let pair = pair.get_or_insert_with(|| {
-                let has_dependents = self.checks.masks(service).is_some()
-                    || self.checks.own_verdicts(service).is_some_and(|own| !own.differing.is_empty())
-                    || self.checks.primary_record(service).is_some()
+                let has_dependents = self.checks.roles().masks(service).is_some()
+                    || self
+                        .checks
+                        .evaluator()
+                        .own_verdicts(service)
+                        .is_some_and(|own| !own.differing.is_empty())
+                    || self.checks.roles().primary_record(service).is_some()
                     || self.registry.services.get(service).is_none_or(|entry| entry.may_have_dependents());
                 let is_filtered = self.filtered_services.iter().any(|scope| scope.covers_service(service));
                 SnapshotPair::new(snapshots, has_dependents, is_filtered)

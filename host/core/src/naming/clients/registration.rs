@@ -328,9 +328,9 @@ impl Naming {
         }
         // Only its check revives an instance that has one. Clients register as healthy unless told otherwise.
         let stays_unhealthy =
-            known.as_ref().is_some_and(|known| !known.healthy) && self.checks.is_probed(subject);
+            known.as_ref().is_some_and(|known| !known.healthy) && self.checks.selector().is_probed(subject);
         // Registering a replica again does not make it the primary.
-        let healthy = instance.healthy && !stays_unhealthy && !self.checks.has_rejected_role(subject);
+        let healthy = instance.healthy && !stays_unhealthy && !self.checks.roles().has_rejected_role(subject);
         let instance = Instance { ephemeral: false, healthy, ..instance };
         let repeated =
             known.as_ref().filter(|known| self.repeats.note(now, (&client, service), known, &instance));

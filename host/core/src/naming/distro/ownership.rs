@@ -43,7 +43,7 @@ impl Naming {
         distro.sweep_at.get_or_insert(now + SWEEP_INTERVAL);
         self.update_absent(now);
         self.update_ring(now);
-        if has_other_holders && self.checks.has_targets() {
+        if has_other_holders && self.checks.scheduler().has_targets() {
             self.review_connections(now);
         }
     }
@@ -64,7 +64,11 @@ impl Naming {
     /// Returns the previous ring.
     pub(super) fn set_ring(&mut self, ring: Ring) -> Ring {
         let suspected = self.distro.as_ref().map(|distro| distro.view.suspected.clone()).unwrap_or_default();
-        self.checks.set_ring(if self.checks.is_alone() { ring.alone() } else { ring.for_checks(&suspected) });
+        self.checks.set_ring(if self.checks.freshness().is_disconnected() {
+            ring.alone()
+        } else {
+            ring.for_checks(&suspected)
+        });
         std::mem::replace(&mut self.ring, ring)
     }
 

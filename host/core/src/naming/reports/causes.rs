@@ -75,7 +75,10 @@ impl Naming {
     ) -> Vec<(Arc<Instance>, InstanceCause)> {
         let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
         let instances = entry.publications.iter().flat_map(|(client, publication)| {
-            self.checks.targets_of(service, client, publication).map(move |one| (client, publication, one))
+            self.checks
+                .scheduler()
+                .targets_of(service, client, publication)
+                .map(move |one| (client, publication, one))
         });
         let causes = instances.filter_map(|(client, publication, (instance, target))| {
             Some((instance.clone(), self.cause(now, service, (client, publication), instance, target)?))
@@ -107,7 +110,7 @@ impl Naming {
         Some(if checker.is_none() {
             InstanceCause::without_check(CauseKind::Manual, None)
         } else {
-            InstanceCause::from_probe(checker.kind, probe)
+            InstanceCause::from_probe(checker.kind, &probe)
         })
     }
 }

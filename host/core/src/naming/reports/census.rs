@@ -115,9 +115,12 @@ impl Naming {
             let mut clusters = BTreeMap::new();
             let publications = service.publications.iter().inspect(|(_, one)| work += one.instances.len());
             let own = publications.filter(|(client, _)| self.checks.ring().owns(client));
-            let all = own.flat_map(|(client, publication)| self.checks.targets_of(&key, client, publication));
+            let all = own.flat_map(|(client, publication)| {
+                self.checks.scheduler().targets_of(&key, client, publication)
+            });
             let probed = all.filter(|(_, target)| target.is_some()).filter(|(instance, _)| {
-                let candidates = || self.checks.candidates(self.registry.view(&key), &instance.cluster);
+                let candidates =
+                    || self.checks.selector().candidates(self.registry.view(&key), &instance.cluster);
                 let checks = clusters.entry(instance.cluster.clone()).or_insert_with(candidates);
                 checks
                     .iter()

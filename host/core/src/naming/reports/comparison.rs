@@ -64,7 +64,7 @@ impl Naming {
                 coverage.overridden += 1;
                 continue;
             }
-            let profile = || self.checks.profile(key, &instance.cluster, &check).0;
+            let profile = || self.checks.selector().profile(key, &instance.cluster, &check).0;
             let listed = self.as_listed(key, instance);
             let is_healthy = listed.healthy;
             let substitute = entry.snapshot.as_ref().and_then(|list| list.substitute(instance));

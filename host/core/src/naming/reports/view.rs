@@ -168,8 +168,8 @@ impl Naming {
     pub(in crate::naming) fn as_listed(&self, service: &ServiceKey, instance: &Arc<Instance>) -> Listed {
         let id = instance.metadata_id();
         let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&id));
-        let mask = self.checks.masks(service).and_then(|masks| masks.get(&id)).copied();
-        let primary = self.checks.primary_rules(service);
+        let mask = self.checks.roles().masks(service).and_then(|masks| masks.get(&id)).copied();
+        let primary = self.checks.roles().primary_rules(service);
         Listed::new(instance, overlay, Corrections { mask, primary: primary.as_ref() })
     }
 
@@ -195,9 +195,11 @@ impl Naming {
         let found = publications.filter(|(_, p)| p.instances.iter().any(has_address));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client)).unzip();
         let (registered, target) = match client.zip(publication) {
-            Some((client, publication)) => {
-                self.checks.targets_of(service, client, publication).find(|(one, _)| has_address(one))?
-            }
+            Some((client, publication)) => self
+                .checks
+                .scheduler()
+                .targets_of(service, client, publication)
+                .find(|(one, _)| has_address(one))?,
             None => (self.registry.last_known.instances(service).find(|one| has_address(one))?, None),
         };
         let instance = self.as_listed(service, registered);
@@ -220,7 +222,7 @@ impl Naming {
             profile,
             origins,
             target,
-            probe: target.and_then(|id| self.checks.state(id)).cloned(),
+            probe: target.and_then(|id| self.checks.state(id)),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),
             silent: publication.map(|publication| now.since(publication.beat.at())),

@@ -53,7 +53,8 @@ impl TestNode {
         self.published[&web()].select(&query).instances.iter().map(|instance| instance.port).collect()
     }
 
-    /// Runs 40 s in which the probes of the `failing` ports fail. Returns the successive lists that clients get.
+    /// Runs 40 s in which the probes of the `failing` ports fail. Returns the successive lists that clients
+    /// get.
     pub(super) fn run_failing(&mut self, failing: &[u16]) -> Vec<Vec<u16>> {
         self.run_probes(
             40_000,

@@ -2,6 +2,7 @@
 
 use super::facts::{PRIMARY, REPLICA, ROLE, check, check_with_code, listed, node, pairs, role};
 use super::*;
+use crate::cluster::fitness::Freshness;
 use Outcome::{Failed, FailedNow, Inconclusive, Passed};
 
 pub(super) const SINGLE_PRIMARY: &[(&str, &str)] = &[("muster.single-primary", "true")];
@@ -118,7 +119,7 @@ fn facts_end_with_the_registration_even_if_their_removal_is_lost() {
         node.probes.clear();
         check(&mut node, 1, Passed, PRIMARY);
         assert_eq!(listed(&node, 1), pairs(&[("muster.fact.role", "primary")]));
-        assert!(node.naming.checks.masks(&web()).is_none());
+        assert!(node.naming.checks.roles().masks(&web()).is_none());
     }
 }
 
@@ -161,7 +162,7 @@ fn demotion_that_cannot_be_committed_applies_locally() {
         check(&mut node, 2, Passed, PRIMARY);
     }
     assert_eq!((shown(&node), role(&node, 2)), (vec![2], Some("primary".into())));
-    assert!(node.naming.checks.masks(&web()).is_none());
+    assert!(node.naming.checks.roles().masks(&web()).is_none());
 }
 
 #[test]
@@ -181,11 +182,11 @@ fn member_that_is_cut_off_marks_the_facts_that_it_cannot_confirm() {
     let remote: Vec<u16> =
         ports.clone().filter(|port| node.naming.responsible_member(IP, *port) == Some(NodeId(2))).collect();
     assert!((1..8).contains(&remote.len()), "{remote:?}");
-    node.step(|naming, now| naming.checks.set_cut_off(now, true));
+    node.step(|naming, now| naming.checks.set_freshness(now, Freshness::Behind { since: now }));
     node.run_to(node.now.0 + 4_000);
     assert_eq!(stale(&node), [0_u16; 0], "an election marks nothing");
     node.run_to(node.now.0 + 7_000);
     assert_eq!(stale(&node), remote);
-    node.step(|naming, now| naming.checks.set_cut_off(now, false));
+    node.step(|naming, now| naming.checks.set_freshness(now, Freshness::Fresh));
     assert_eq!(stale(&node), [0_u16; 0]);
 }

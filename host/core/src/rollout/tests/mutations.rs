@@ -1,4 +1,5 @@
-//! Simulates whole rollouts of a health check with the default limits: generated wrong versions, and right ones amid noise.
+//! Simulates whole rollouts of a health check with the default limits: generated wrong versions, and right
+//! ones amid noise.
 
 use super::*;
 
@@ -63,8 +64,8 @@ fn honest() -> Verdict {
     Verdict { facts: facts.into(), ..Verdict::from_host(Outcome::Passed, "up", "") }
 }
 
-/// Returns how the rollout ends, and the differences that it names. `call` gets the stage, the target, and whether the
-/// candidate is called.
+/// Returns how the rollout ends, and the differences that it names. `call` gets the stage, the target, and
+/// whether the candidate is called.
 fn roll_out(
     targets: u16,
     mut call: impl FnMut(RolloutStage, u16, bool) -> CallResult,

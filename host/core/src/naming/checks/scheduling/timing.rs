@@ -1,0 +1,189 @@
+//! The times of a target's probes: the first probe, the next regular probe, and probes that are advanced.
+//!
+//! A timer is never cancelled. A change of `Target::due` adds another timer, and the obsolete timer is
+//! ignored when it fires.
+
+use super::ProbeScheduler;
+use super::target::Target;
+use crate::base::time::Millis;
+use crate::checks::health::CheckProfile;
+use crate::model::instance::Instance;
+use crate::naming::TargetId;
+use crate::naming::checks::output::{Timer, Timers};
+use crate::naming::checks::selection::{GroupKey, ResolvedCheck};
+use crate::naming::checks::subject::Subject;
+use crate::verdicts::check_state::STARTUP_INTERVAL;
+
+/// Number of timers between two reviews of a target that another member probes.
+const STANDBY_ROUNDS: u8 = 15;
+
+impl ProbeScheduler {
+    /// Returns when a new target is first probed.
+    ///
+    /// That is after 2 to 7 s by default, biased to the low end as in Nacos (N287). Two cases cannot wait. A
+    /// service with a recorded primary is probed at once, because a new replica may have been registered as
+    /// healthy. So is an instance that is held back, because its deployment waits for the first pass.
+    pub(super) fn first_probe_time(
+        &mut self,
+        now: Millis,
+        subject: Subject<'_>,
+        check: &ResolvedCheck,
+        group: GroupKey,
+    ) -> Millis {
+        let profile = &check.profile;
+        let is_awaited = check.coverage.holds_back() && subject.instance.check.registration.is_some();
+        let spread = self.random.up_to(profile.first_spread.0);
+        let delay = profile.first_delay + Millis(self.random.up_to(spread));
+        if subject.service.metadata.is_some_and(|stored| stored.records_primary()) {
+            now
+        } else if is_awaited {
+            self.earliest_start(now, group)
+        } else {
+            // A group is probed when its first target is due. If each of its 40 targets drew a delay, every
+            // group would be probed at the low end.
+            let earliest = now + profile.first_delay;
+            let allowed = earliest..=earliest + profile.first_spread;
+            self.group_due(group).filter(|due| allowed.contains(due)).unwrap_or(now + delay)
+        }
+    }
+
+    /// Makes a target due after its interval and a new jitter. Returns the jitter.
+    pub(crate) fn schedule_next(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        profile: &CheckProfile,
+        timers: &mut Timers,
+    ) -> Millis {
+        let max = self.get(id).map_or(0, |target| fraction_of(target.interval, profile.jitter));
+        let jitter = Millis(self.random.up_to(max));
+        self.schedule_with_jitter(now, id, jitter, timers);
+        jitter
+    }
+
+    /// Makes a target due after its interval and `jitter`. An instance that is starting waits a second at
+    /// most.
+    pub(super) fn schedule_with_jitter(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        jitter: Millis,
+        timers: &mut Timers,
+    ) {
+        let Some(target) = self.get_mut(id) else { return };
+        let max_advance = if std::mem::take(&mut target.needs_spread) { target.interval.0 / 2 } else { 0 };
+        let advance = Millis(self.random.up_to(max_advance));
+        let Some(target) = self.get_mut(id) else { return };
+        let pause = (target.interval + jitter).since(advance);
+        target.due = now + if target.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
+        timers.insert(target.due, Timer::Probe(id));
+    }
+
+    /// Advances the next probe of an instance that has registered again, and so needs a new pass.
+    pub(crate) fn follow_registration(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        instance: &Instance,
+        timers: &mut Timers,
+    ) {
+        let registration = instance.check.registration;
+        if registration.is_some() && self.get(id).is_some_and(|target| target.registration() != registration)
+        {
+            self.advance(now, id, timers);
+        }
+    }
+
+    /// Makes a target due as soon as its last result is a second old. The pause keeps a client that registers
+    /// in a loop from having its instance probed without end.
+    pub(crate) fn advance(&mut self, now: Millis, id: TargetId, timers: &mut Timers) {
+        let Some(earliest) = self.get(id).map(|target| self.earliest_start(now, target.group)) else {
+            return;
+        };
+        let Some(target) = self.get_mut(id) else { return };
+        let due = target.last_result.time().map(|at| earliest.max(at + STARTUP_INTERVAL));
+        if let Some(due) = due.filter(|due| *due < target.due) {
+            target.due = due;
+            timers.insert(due, Timer::Probe(id));
+        }
+    }
+
+    /// Makes a target due at once, unless a probe of it is running or queued.
+    pub(crate) fn make_due(&mut self, now: Millis, id: TargetId, timers: &mut Timers) {
+        if let Some(target) = self.get_mut(id).filter(|target| !target.is_running() && target.due > now) {
+            target.due = now;
+            timers.insert(now, Timer::Probe(id));
+        }
+    }
+
+    /// Lets the next timers of a target that another member probes pass without a review. Most timers of a
+    /// member are such timers, and a review reads the registry.
+    pub(crate) fn begin_standby(&mut self, id: TargetId) {
+        if let Some(target) = self.get_mut(id).filter(|target| !target.is_running()) {
+            target.standby_rounds = STANDBY_ROUNDS;
+        }
+    }
+
+    /// Has a target reviewed at its next timer.
+    pub(crate) fn end_standby(&mut self, id: TargetId) {
+        if let Some(target) = self.get_mut(id) {
+            target.standby_rounds = 0;
+        }
+    }
+
+    /// Handles a timer, and returns whether that is all. It is if the timer is obsolete, or if the target is
+    /// on standby and not one that `needs_review`.
+    pub(crate) fn skips_timer(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        needs_review: impl FnOnce(&Target) -> bool,
+        timers: &mut Timers,
+    ) -> bool {
+        let Some(target) = self.get_mut(id) else { return true };
+        if target.due > now {
+            return true;
+        }
+        if target.standby_rounds == 0 || needs_review(target) {
+            target.standby_rounds = 0;
+            return false;
+        }
+        target.standby_rounds -= 1;
+        self.schedule_with_jitter(now, id, Millis(0), timers);
+        true
+    }
+}
+
+/// A xorshift64* generator for delays. Not for secrets.
+#[derive(Debug)]
+pub(super) struct Random(u64);
+
+impl Random {
+    pub(super) const fn new(seed: u64) -> Self {
+        Self(seed | 1)
+    }
+
+    pub(super) fn next(&mut self) -> u64 {
+        self.0 ^= self.0 >> 12;
+        self.0 ^= self.0 << 25;
+        self.0 ^= self.0 >> 27;
+        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
+    }
+
+    /// Returns a number in `0..=max`.
+    fn up_to(&mut self, max: u64) -> u64 {
+        if max == 0 { 0 } else { self.next() % (max + 1) }
+    }
+}
+
+/// Returns `fraction` (0 to 1) of an interval, in milliseconds.
+fn fraction_of(interval: Millis, fraction: f64) -> u64 {
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "an interval is far below 2^52 ms and never negative"
+    )]
+    let millis = (fraction.clamp(0.0, 1.0) * interval.0 as f64) as u64;
+    millis
+}
