@@ -1,20 +1,29 @@
-//! The calls of a plugin, reduced to what a rollout compares.
+//! One call of a plugin, reduced to what a rollout compares: its effect and its timing.
+//!
+//! The *effect* is a fingerprint of the result, or the kind of failure. This form is the same for all kinds
+//! of plugin, so `evidence.rs` can judge them all. A result has a *main* part, such as "passed", and
+//! *details*, such as the fact `role=primary`.
+//!
+//! Change `verdict.rs` for the parts of a health check's verdict that count, `evidence.rs` for the weight of
+//! a failure, and `host/rollout/src/trial/mod.rs` for the mapping of plugin errors to [`CallFailure`].
 
 use std::hash::Hash;
 
-/// Returns a hash for comparisons. It has no key, because recorded calls keep it across a restart.
+/// Returns a hash for comparisons. The hash has no random key, because recorded calls keep their fingerprints
+/// across a restart.
 pub fn fingerprint(value: &impl Hash) -> u64 {
     crate::base::hash::without_key(value)
 }
 
-/// The part of a call's result that has an effect.
+/// The part of a call's result that has an effect. Two calls agree if their effects are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CallEffect {
     /// The call returned a result.
     Result {
-        /// Fingerprint of the result.
+        /// Fingerprint of the result, such as the outcome of a verdict.
         main: u64,
-        /// Fingerprint of details that may keep changing while the result is steady.
+        /// Fingerprint of details that may keep changing while the result is steady, such as a verdict's
+        /// facts.
         details: u64,
     },
     /// The call failed.
@@ -26,15 +35,15 @@ pub enum CallEffect {
 pub enum CallFailure {
     /// The plugin trapped.
     Trap,
-    /// Its output was invalid or refused.
+    /// The plugin's output was invalid or too large.
     Invalid,
-    /// It reported a fault, which its target may have caused.
+    /// The plugin returned an error or was denied access. The target may be the cause.
     Fault,
-    /// It exceeded its time or CPU limit, which a busy node may have caused.
+    /// The call exceeded its time or CPU limit. A busy node may be the cause.
     Timeout,
-    /// It was not called because of earlier failures.
+    /// The plugin was not called, because earlier failures have put it in quarantine.
     Suspended,
-    /// It reached its own limit of concurrent calls, which a busy node may have caused.
+    /// The plugin reached its own limit of concurrent calls. A busy node may be the cause.
     OverLimit,
 }
 
@@ -44,6 +53,7 @@ impl CallEffect {
         Self::Result { main: fingerprint(result), details: 0 }
     }
 
+    /// Returns the fingerprint of the result without its details, or `None` if the call failed.
     pub(super) const fn main(self) -> Option<u64> {
         match self {
             Self::Result { main, .. } => Some(main),
@@ -55,10 +65,11 @@ impl CallEffect {
 /// One call of one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObservedCall {
-    /// Its effect.
+    /// The call's result or failure.
     pub effect: CallEffect,
-    /// Its start, in microseconds since any fixed time.
+    /// The start of the call, in microseconds since a time that is fixed for the rollout. Reveals calls that
+    /// overlap.
     pub start_us: u64,
-    /// Its duration in microseconds.
+    /// The duration of the call, in microseconds.
     pub elapsed_us: u64,
 }

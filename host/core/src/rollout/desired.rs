@@ -1,7 +1,19 @@
-//! The replicated desired state of a plugin, and the operations that change it.
+//! The desired state of a plugin, which Raft replicates, and the operations that take a rollout through that
+//! state.
 //!
-//! An operation identifies its version by serial and is ignored if that version is gone, so duplicate, late
-//! and concurrent proposals are safe.
+//! [`DesiredPlugin`] is called the plugin's *row*. The row names the *active* version, the *previous* version
+//! for a rollback, and the *candidate* that is being rolled out. The row also has the plugin's quarantine,
+//! its cluster-wide grants and its filter bindings. A *bundled* version is built into Muster, and has no
+//! digests in the row.
+//!
+//! Each installation gets the next *serial*. An operation names its version by serial, and is ignored if that
+//! version is gone, so duplicate, late and concurrent proposals are safe. For example, members 1 and 2 both
+//! propose the rollback of serial 7 at 10:00. The second proposal changes nothing.
+//!
+//! Change this file for the effect of a [`PluginOp`] on the row, and for the votes that an activation needs.
+//! `version_op.rs` brings versions into the row, `guarded_op.rs` adds preconditions, and `member.rs` decides
+//! what a member proposes. Operations and rows are stored, so serialised names and the effects of logged
+//! operations must stay as they are.
 
 use super::difference::{Difference, Review, merge_differences};
 use super::reason::RollbackReason;
@@ -12,26 +24,29 @@ use crate::verdicts::plugin::Settings;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The desired state of one plugin on all members.
+/// The desired state of one plugin on all members: the plugin's row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DesiredPlugin {
     /// Serial of the most recently installed version.
     pub serial: u64,
-    /// The active version. If `None`, each member uses its bundled or local one.
+    /// The active version. If `None`, each member uses its bundled or local version.
     pub active: Option<PluginDigests>,
-    /// Serial of the active version, or 0 if it was adopted or restored.
+    /// Serial of the active version, or 0 if that version was adopted, or restored by a rollback.
     pub active_serial: u64,
-    /// The previous version; `None` as in [`DesiredPlugin::active`].
+    /// The version that a rollback restores. If `None` although `has_previous` is set, a rollback returns
+    /// each member to its bundled or local version.
     pub previous: Option<PluginDigests>,
-    /// Whether there is a version to roll back to.
+    /// Whether there is a version to roll back to. There is none after a rollback of the active version, or
+    /// if the active version replaced nothing.
     pub has_previous: bool,
     /// The version being rolled out.
     pub candidate: Option<CandidateVersion>,
     /// The most recently rolled back version.
     #[serde(rename = "withdrawn")]
     pub rolled_back: Option<RolledBackVersion>,
-    /// Whether an operator has disabled the plugin.
+    /// Whether an operator has put the plugin in quarantine. An activation ends the quarantine, and so does a
+    /// rollback of the active version.
     #[serde(rename = "calledOff")]
     pub disabled: bool,
     /// Cluster-wide grants.
@@ -42,17 +57,22 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "bound")]
     pub bindings: Vec<FilterBinding>,
-    /// Differences of the most recently installed version.
+    /// The differences of the most recently installed version, and the operator's decision about them.
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
     /// The serial of the last version that was active without accepted differences when its review was
-    /// replaced. Nothing reads it, but members of 0.10.0 store it, and all rows must be equal.
+    /// replaced.
+    ///
+    /// No decision depends on this field, but members of 0.10.0 store the field, and the rows of all members
+    /// must be equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unaccepted_serial: Option<u64>,
-    /// The versions that the row has named, oldest first. Only a [`VersionOp`](super::VersionOp) adds one.
+    /// The versions that the row has named, oldest first, so that an old file starts no new rollout.
+    /// `version_op.rs` adds the entries; a [`PluginOp`] adds none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownVersion>,
-    /// Whether `active` records what the members already ran. If it is `None`, they differed.
+    /// Whether `active` records what the members already ran, without a rollout. If `active` is `None`
+    /// nevertheless, the members ran different versions.
     #[serde(rename = "adopted", skip_serializing_if = "std::ops::Not::not")]
     pub is_adopted: bool,
 }
@@ -63,13 +83,13 @@ pub struct DesiredPlugin {
 pub struct FilterBinding {
     /// Services to filter.
     pub scope: BoundNames,
-    /// Whether `*` in its names is a wildcard, which requires command level 10. Earlier releases stored it
-    /// as a literal.
+    /// Whether `*` in the scope's names is a wildcard, which requires command level 10. In a binding that an
+    /// earlier release stored, `shop-*` matches only a service with exactly that name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_patterns: bool,
     /// Settings passed to the plugin.
     pub settings: Settings,
-    /// Fallback if the plugin fails, as written in the settings. `None` uses the manifest's.
+    /// Fallback if the plugin fails, as written in the settings. `None` uses the manifest's fallback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_fault: Option<String>,
     /// Timeout of one call.
@@ -77,7 +97,7 @@ pub struct FilterBinding {
 }
 
 impl FilterBinding {
-    /// Returns the scope that its names stand for.
+    /// Returns the services that the binding covers, reading `*` according to `has_patterns`.
     pub fn effective_scope(&self) -> Scope {
         let BoundNames { namespace, group, service, .. } = self.scope.clone();
         let [namespace, group, service] = [namespace, group, service]
@@ -95,7 +115,7 @@ pub struct BoundNames {
     pub group: Option<String>,
     /// Bare service name.
     pub service: Option<String>,
-    /// Unused. It is kept so that all releases store the same row.
+    /// Unused. The field is kept so that all releases store the same row.
     pub cluster: Option<String>,
 }
 
@@ -106,7 +126,7 @@ impl BoundNames {
     }
 }
 
-/// Maximum number of bindings per filter. Further ones are ignored.
+/// Maximum number of bindings per filter. Further bindings are ignored.
 pub const MAX_BINDINGS: usize = 64;
 
 /// A version being rolled out.
@@ -115,15 +135,19 @@ pub const MAX_BINDINGS: usize = 64;
 pub struct CandidateVersion {
     /// Serial of the version.
     pub serial: u64,
-    /// Digests of its files.
+    /// Digests of the version's files.
     pub version: PluginDigests,
-    /// Digest of a version approved to request more than the active one.
+    /// The package digest that an operator has approved with `install --approve`. Without an approval,
+    /// members refuse a version that requests more access than the active version.
     pub approved: Option<String>,
-    /// Whether the member that received it already had a version of the plugin.
+    /// Whether the proposing member already had a version of the plugin, such as a bundled version. If so, a
+    /// rollback is possible even if the row has no active version.
     pub replaces: bool,
-    /// Members on which it is ready, with whether it was exercised there.
+    /// The members that are ready for the activation, by id. The value is `true` if the member has
+    /// *exercised* the candidate, which has passed there, and `false` if the member only defers to the
+    /// others.
     pub ready: BTreeMap<u64, bool>,
-    /// Stage to which an operator has promoted it.
+    /// Stage to which an operator has promoted the candidate.
     #[serde(rename = "pushed")]
     pub promotion: Promotion,
 }
@@ -134,14 +158,14 @@ pub struct CandidateVersion {
 pub struct RolledBackVersion {
     /// Serial of the version.
     pub serial: u64,
-    /// Digests of its files.
+    /// Digests of the version's files.
     pub version: PluginDigests,
     /// The member that detected the failure, or `None` for an operator.
     pub by: Option<u64>,
     /// Human-readable reason.
     #[serde(rename = "why")]
     pub reason: String,
-    /// Whether it was the active one.
+    /// Whether the version was active, and not just the candidate.
     pub was_active: bool,
 }
 
@@ -152,20 +176,20 @@ pub enum Promotion {
     /// Not promoted.
     #[default]
     None,
-    /// Past shadow. Earlier releases had a canary stage there.
+    /// The candidate skips the rest of shadow. The stored name is that of a stage of earlier releases.
     #[serde(rename = "canary")]
     PastShadow,
-    /// Active.
+    /// The candidate skips the rest of shadow, and its differences count as accepted.
     Active,
 }
 
-/// Cluster-wide grants of a plugin, in addition to those in each member's settings.
+/// Cluster-wide grants of a plugin, in addition to the grants in each member's settings.
 ///
 /// Stored as text that the granting member validated. A member ignores entries that it cannot parse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterGrants {
-    /// Hosts other than its targets.
+    /// Hosts that the plugin may reach besides its targets, such as `auth.example:443`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub hosts: BTreeSet<String>,
     /// Names of secrets, never their values.
@@ -173,7 +197,8 @@ pub struct ClusterGrants {
     pub secrets: BTreeSet<String>,
 }
 
-/// Maximum number of hosts, and of secrets, per plugin. A grant that would exceed it is ignored.
+/// Maximum number of hosts, and of secrets, per plugin. A grant that would exceed this limit is ignored as a
+/// whole.
 pub const MAX_GRANTS: usize = 128;
 
 impl ClusterGrants {
@@ -182,7 +207,7 @@ impl ClusterGrants {
         self.hosts.is_empty() && self.secrets.is_empty()
     }
 
-    /// Returns the union, or `None` if it exceeds [`MAX_GRANTS`].
+    /// Returns these grants together with `added`, or `None` if the result exceeds [`MAX_GRANTS`].
     #[must_use]
     pub fn with(&self, added: &Self) -> Option<Self> {
         let all = Self { hosts: &self.hosts | &added.hosts, secrets: &self.secrets | &added.secrets };
@@ -196,30 +221,33 @@ impl ClusterGrants {
     }
 }
 
-/// An operation proposed by a member or an operator.
+/// An operation on a plugin's row, proposed by a member or an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PluginOp {
-    /// Installs a candidate, replacing the current one.
+    /// Makes a version the candidate under a new serial, replacing any other candidate.
+    ///
+    /// This is not idempotent, so members propose [`VersionOp::Install`](super::VersionOp::Install), which
+    /// applies this operation only if needed.
     Install {
-        /// Digests of its files.
+        /// Digests of the version's files.
         version: PluginDigests,
-        /// Digest of a version approved to request more than the active one.
+        /// See [`CandidateVersion::approved`].
         approved: Option<String>,
-        /// Whether the member that received it already has a version of the plugin.
+        /// See [`CandidateVersion::replaces`].
         replaces: bool,
     },
-    /// Marks the candidate as ready on one member.
+    /// Records one member's vote for the activation of the candidate.
     Ready {
         /// Serial of the candidate.
         serial: u64,
-        /// The member.
+        /// The id of the member.
         node: u64,
-        /// Whether it was called for a target there.
+        /// Whether the candidate has passed on that member. If not, the member only defers to the others.
         #[serde(rename = "tried")]
         exercised: bool,
     },
-    /// Promotes the candidate at an operator's request.
+    /// Promotes the candidate at an operator's request. A lower promotion never undoes a higher promotion.
     #[serde(rename = "push")]
     Promote {
         /// Serial of the candidate.
@@ -227,9 +255,11 @@ pub enum PluginOp {
         /// Target stage.
         to: Promotion,
     },
-    /// Reports differences, which pauses the candidate unless they are accepted. If the version is active
-    /// already, the previous one is restored and this one becomes the candidate again. Members avoid that
-    /// with a [`GuardedOp`](super::GuardedOp).
+    /// Reports differences, which pauses the candidate unless an operator has accepted them.
+    ///
+    /// If the version is active already, the previous version is restored, and the reported version becomes
+    /// the candidate again. Members prevent that with a [`GuardedOp`](super::GuardedOp); the effect remains
+    /// for operations that earlier releases have logged, and for pauses inherited from 0.7.0.
     Pause {
         /// Serial of the version.
         serial: u64,
@@ -237,7 +267,8 @@ pub enum PluginOp {
         node: u64,
         /// The differences.
         differences: Vec<Difference>,
-        /// Package digest of the version. What it requests was approved before it ran.
+        /// Package digest of the version, used as the approval if the version becomes the candidate again.
+        /// The access that the version requests was approved before the version first ran.
         approved: String,
     },
     /// Accepts the differences of a version at an operator's request.
@@ -245,12 +276,13 @@ pub enum PluginOp {
         /// Serial of the version.
         serial: u64,
     },
-    /// Activates the candidate. Proposed by the leader ([`may_activate`]).
+    /// Activates the candidate, unless the candidate is paused. Proposed by the leader ([`may_activate`]).
     Activate {
         /// Serial of the candidate.
         serial: u64,
     },
-    /// Discards the candidate, or reverts the active version to the previous one.
+    /// Discards the candidate, or replaces the active version with the previous version, depending on which
+    /// has `serial`.
     #[serde(rename = "withdraw")]
     RollBack {
         /// Serial of the version.
@@ -261,10 +293,10 @@ pub enum PluginOp {
         #[serde(rename = "why")]
         reason: String,
     },
-    /// Disables or enables the plugin.
+    /// Puts the plugin in quarantine, or releases the plugin.
     #[serde(rename = "call-off")]
     SetDisabled {
-        /// True to disable it.
+        /// True for the quarantine, false for the release.
         #[serde(rename = "off")]
         disabled: bool,
     },
@@ -280,7 +312,7 @@ pub enum PluginOp {
     Unbind(BoundNames),
 }
 
-/// Returns the row after applying `op`, or `None` if it is unchanged.
+/// Returns the row after applying `op`, or `None` if the row is unchanged.
 pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
     new.apply(op);
@@ -288,7 +320,8 @@ pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlu
 }
 
 impl DesiredPlugin {
-    /// Returns whether the active version replaced another without accepted differences.
+    /// Returns whether the active version replaced another version without accepted differences. Used only to
+    /// maintain `unaccepted_serial`.
     pub(super) fn is_unaccepted(&self) -> bool {
         let is_unaccepted = if self.serial == self.active_serial {
             !self.review.accepted
@@ -298,11 +331,12 @@ impl DesiredPlugin {
         self.active_serial > 0 && self.has_previous && is_unaccepted
     }
 
-    /// Returns the candidate if it has this serial.
+    /// Returns the candidate, provided that the candidate has this serial.
     fn candidate_mut(&mut self, serial: u64) -> Option<&mut CandidateVersion> {
         self.candidate.as_mut().filter(|candidate| candidate.serial == serial)
     }
 
+    /// Applies `op` in place. An operation that does not fit the row changes nothing.
     pub(super) fn apply(&mut self, op: &PluginOp) {
         match op {
             PluginOp::Install { version, approved, replaces } => {
@@ -363,14 +397,17 @@ impl DesiredPlugin {
         }
     }
 
+    /// Adds a member's differences to the review. See [`PluginOp::Pause`].
     fn pause(&mut self, serial: u64, node: u64, differences: &[Difference], approved: &str) {
         let is_promoted = self.candidate.as_ref().is_some_and(|item| item.promotion == Promotion::Active);
-        // A member's report may arrive after another installation or a decision, and must not undo either.
+        // A member's report may arrive after another installation or an operator's decision, and must not
+        // undo either.
         let is_outdated = serial != self.serial;
         let is_accepted_and_active = self.review.accepted && self.candidate.is_none();
         if is_outdated || is_promoted || is_accepted_and_active {
             return;
         }
+        // The version is no longer the candidate. If that version is active, its rollout starts over.
         if self.candidate.is_none() {
             let Some(version) =
                 self.active.clone().filter(|_| self.active_serial == serial && self.has_previous)
@@ -383,11 +420,12 @@ impl DesiredPlugin {
         }
         merge_differences(&mut self.review.differences, differences);
         if let Some(candidate) = self.candidate.as_mut().filter(|_| self.review.is_paused()) {
-            // Every member continues from the pause.
+            // All votes are void: every member continues from the pause, and votes again after the decision.
             candidate.ready.clear();
         }
     }
 
+    /// Makes the candidate the active version, unless the candidate has another serial or is paused.
     fn activate(&mut self, serial: u64) {
         let may_activate =
             |candidate: &mut CandidateVersion| candidate.serial == serial && !self.review.is_paused();
@@ -401,10 +439,12 @@ impl DesiredPlugin {
         self.disabled = false;
     }
 
-    /// Returns the removed version and whether it was active.
+    /// Removes the candidate or the active version with `serial`. Returns the removed version and whether
+    /// that version was active, or `None` if there is nothing to roll back.
     fn roll_back(&mut self, serial: u64) -> Option<(PluginDigests, bool)> {
         if let Some(candidate) = self.candidate.take_if(|candidate| candidate.serial == serial) {
-            // Members that differed under 0.7.0 may already run it.
+            // Under 0.7.0 each member rolled out its own files. If the members differed, some may already run
+            // the candidate, and must stop.
             if self.is_adopted && self.active.is_none() {
                 self.set_withdrawn(&candidate.version.id(), true);
             }
@@ -422,6 +462,7 @@ impl DesiredPlugin {
         Some((version, true))
     }
 
+    /// Marks all entries of `version` in `known`, which has one entry for each signature.
     fn set_withdrawn(&mut self, version: &VersionId, is_withdrawn: bool) {
         for known in self.known.iter_mut().filter(|known| known.version.is(version)) {
             known.is_withdrawn = is_withdrawn;
@@ -429,8 +470,11 @@ impl DesiredPlugin {
     }
 }
 
-/// Returns whether the candidate is ready on all live members and was exercised on at least one member.
-/// Members that are down receive the version when they return.
+/// Returns whether the candidate is ready on all live members, and was exercised on at least one member.
+///
+/// For example, member 1 has compared the candidate, member 2 has no targets and defers, and member 3 is
+/// down: the candidate may be activated. Member 3 receives the version on its return. If all members only
+/// defer, nobody has tested the candidate, and the rollout waits.
 pub fn may_activate(candidate: &CandidateVersion, alive: &BTreeSet<u64>) -> bool {
     let is_ready = |id: &u64| candidate.ready.contains_key(id);
     !alive.is_empty() && alive.iter().all(is_ready) && candidate.ready.values().any(|exercised| *exercised)

@@ -1,6 +1,17 @@
-//! Differences between a candidate and the active version, and the operator's decision about them.
+//! The differences between a candidate and the active version: how they are stored, merged and worded.
 //!
-//! They are replicated, so a new variant or field needs a new command level.
+//! The *candidate* is the new version of a plugin. A [`Difference`] is something that its activation would
+//! change, such as "10.0.0.5:6379 would be unhealthy". The *subject* of a difference is the instance,
+//! subscriber, test case or member list concerned. The [`Review`] collects the differences from all members,
+//! and pauses the rollout until an operator accepts them.
+//!
+//! Change this file for the text that the operator reads. Whether two verdicts differ is decided in
+//! `verdict.rs`, whether a live difference is proven in `evidence.rs`, and how a pause changes the Raft state
+//! in `desired.rs`.
+//!
+//! Differences are replicated, so a new variant or field needs a new command level (`MAX_COMMAND_LEVEL` in
+//! `persist/mod.rs`). The doc comments of the types that derive `JsonSchema` are a part of the OpenAPI
+//! document.
 
 use super::verdict::published_facts;
 use crate::base::ids::ServiceKey;
@@ -15,6 +26,8 @@ pub const MAX_DIFFERENCES: usize = 50;
 /// Maximum number of addresses listed in one difference.
 const MAX_ADDRESSES: usize = 10;
 
+// `Simulated` covers every test case that is not about a real instance, subscriber or member list, also for
+// event hooks and validators. `Difference::case` builds such a difference.
 /// Something that would change if the candidate became active.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
@@ -96,31 +109,32 @@ pub struct AddressList {
     pub items: Vec<String>,
 }
 
-/// The result of giving both versions the same inputs.
+/// The result of giving both versions the same test cases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
     /// Number of inputs.
     pub cases: u64,
-    /// Number of those that are real calls.
+    /// Number of those inputs that come from real calls.
     pub real_cases: u64,
-    /// The first differences.
+    /// The first differences, up to [`MAX_DIFFERENCES`].
     pub differences: Vec<Difference>,
-    /// The cases that the versions were not compared on.
+    /// Descriptions of the kinds of call on which the versions were not compared, for the operator.
     pub unseen: Vec<String>,
 }
 
-/// The differences of a plugin's newest version, and whether an operator has accepted them.
+/// The differences of a plugin's most recently installed version, and whether an operator has accepted them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Review {
     /// The differences that the members have reported.
     pub differences: Vec<Difference>,
-    /// Whether an operator has accepted them, and any that are found later.
+    /// Whether an operator has accepted these differences, and any that are found later for this
+    /// installation.
     pub accepted: bool,
 }
 
 impl Review {
-    /// Returns whether the version waits for an operator.
+    /// Returns whether the version has differences that wait for an operator's decision.
     pub const fn is_paused(&self) -> bool {
         !self.accepted && !self.differences.is_empty()
     }
@@ -131,8 +145,11 @@ impl Review {
     }
 }
 
-/// Adds the differences with a new subject to `all`, up to [`MAX_DIFFERENCES`]. A live verdict replaces a
-/// recorded one. Returns whether `all` changed.
+/// Adds the differences with a new subject to `all`, up to [`MAX_DIFFERENCES`]. Returns whether `all`
+/// changed.
+///
+/// Each subject is listed once, however many calls or members report that subject. The first report stays,
+/// except that a live verdict on an instance replaces a verdict on a recorded response.
 pub fn merge_differences(all: &mut Vec<Difference>, new: &[Difference]) -> bool {
     let is_recorded =
         |difference: &Difference| matches!(difference, Difference::Health { recorded: true, .. });
@@ -149,7 +166,8 @@ pub fn merge_differences(all: &mut Vec<Difference>, new: &[Difference]) -> bool 
 }
 
 impl Difference {
-    /// Describes two verdicts on an instance.
+    /// Describes two verdicts on an instance. `recorded` says that both versions judged a recorded response
+    /// instead of the live instance.
     pub fn health(target: &Target, recorded: bool, [active, candidate]: [VerdictSummary; 2]) -> Self {
         let Target { address, port, .. } = target;
         let is_bare_ipv6 = address.contains(':') && !address.starts_with('[');
@@ -164,12 +182,12 @@ impl Difference {
         }
     }
 
-    /// Describes a test case other than a simulated target.
+    /// Describes a test case other than a simulated target. `headline` is the whole line for the operator.
     pub fn case(kind: &str, name: &str, headline: String, [active, candidate]: [VerdictSummary; 2]) -> Self {
         Self::Simulated { fault: format!("{kind}:{name}"), description: headline, active, candidate }
     }
 
-    /// Compares the instances that two versions of a filter select. Returns `None` if they are the same.
+    /// Compares the instances that two versions of a filter select. Returns `None` if the sets are equal.
     pub fn filter(
         service: &ServiceKey,
         subscriber: String,
@@ -186,7 +204,7 @@ impl Difference {
         })
     }
 
-    /// Compares the members that two versions of a lookup find. Returns `None` if they are the same.
+    /// Compares the members that two versions of a lookup find. Returns `None` if the sets are equal.
     pub fn lookup(active: &BTreeSet<String>, candidate: &BTreeSet<String>) -> Option<Self> {
         (active != candidate).then(|| Self::Lookup {
             added: AddressList::only_in(candidate, active),
@@ -194,7 +212,8 @@ impl Difference {
         })
     }
 
-    /// Identifies what the difference is about.
+    /// Returns the key by which differences are merged: namespace, group, service, and the address,
+    /// subscriber or test case. Parts that do not apply are empty.
     fn subject(&self) -> [&str; 4] {
         match self {
             Self::Health { namespace, group, service, address: subject, .. }
@@ -217,6 +236,7 @@ impl Difference {
                 let source = if *recorded { ", given a response that it sent earlier" } else { "" };
                 format!("{address} of {} would {}{source}", service(), consequence(active, candidate))
             }
+            // `KIND:NAME` marks a difference from `case`, whose description is the whole headline.
             Self::Simulated { fault, description, .. } if fault.contains(':') => description.clone(),
             Self::Simulated { description, active, candidate, .. } => {
                 format!("a target that {description} would {}", consequence(active, candidate))
@@ -231,7 +251,8 @@ impl Difference {
         }
     }
 
-    /// Returns the verdicts of the active version and of the candidate, unless lists differ.
+    /// Returns the verdicts of the active version and of the candidate, or `None` for a filter's or a
+    /// lookup's lists.
     pub const fn verdicts(&self) -> Option<(&VerdictSummary, &VerdictSummary)> {
         match self {
             Self::Health { active, candidate, .. } | Self::Simulated { active, candidate, .. } => {
@@ -242,6 +263,7 @@ impl Difference {
     }
 }
 
+/// Returns the phrase that completes "the instance would …".
 fn consequence(active: &VerdictSummary, candidate: &VerdictSummary) -> &'static str {
     use Outcome::{Failed, FailedNow, Inconclusive, Passed, Warning};
     match (active.outcome, candidate.outcome) {
@@ -256,6 +278,7 @@ fn consequence(active: &VerdictSummary, candidate: &VerdictSummary) -> &'static 
     }
 }
 
+/// Returns a phrase such as "gain 10.0.0.5:80 and lose 10.0.0.6:80".
 fn list_changes(changes: [(&str, &AddressList); 2]) -> String {
     let changes = changes.into_iter().filter(|(_, list)| list.count > 0);
     changes.map(|(verb, list)| format!("{verb} {list}")).collect::<Vec<_>>().join(" and ")
@@ -270,12 +293,13 @@ impl fmt::Display for Difference {
 }
 
 impl VerdictSummary {
-    /// Summarises a result that is no verdict.
+    /// Summarises a result that is not a health check's verdict, and so has no code.
     pub fn new(outcome: Outcome, message: impl Into<String>) -> Self {
         Self { outcome, code: String::new(), message: message.into() }
     }
 
-    /// Summarises two verdicts that differ. If their outcomes are equal, it shows the facts `published`.
+    /// Summarises two verdicts that differ. If their outcomes are equal, the difference is in the facts, so
+    /// each message lists the role and the facts named in `published`.
     pub fn pair(verdicts: [&Verdict; 2], published: &[String]) -> [Self; 2] {
         verdicts.map(|verdict| {
             let facts = published_facts(verdict, published).map(|(name, value)| format!("{name}={value}"));

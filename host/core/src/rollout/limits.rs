@@ -1,9 +1,15 @@
-//! Thresholds that a candidate must meet.
+//! The thresholds that a candidate must meet, their defaults, and the rollback reason for a proven defect.
+//!
+//! The *candidate* is the new version of a plugin, and the *baseline* is the version that the candidate
+//! replaces. Operators set the thresholds in `[plugins.rollout]`.
+//!
+//! Change this file for a default, or for the definition of "slow". `evidence.rs` decides when a defect is
+//! proven, `mod.rs` when a stage ends, and `reason.rs` has the messages.
 
 use super::{Certainty, RollbackReason, RolloutStage, RolloutStats};
 use crate::base::time::Millis;
 
-/// Thresholds that a candidate must meet. Shares are in permille.
+/// Thresholds that a candidate must meet. Shares are in permille: 20 means 2%.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RolloutLimits {
     /// Share of probes that the candidate also runs in shadow.
@@ -12,15 +18,17 @@ pub struct RolloutLimits {
     pub shadow_runs: u64,
     /// Minimum duration of shadow.
     pub shadow_time: Millis,
-    /// Maximum share of differences that neither repeat nor are explained by changing targets.
+    /// Maximum share of differences that neither repeat nor are explained by changing targets. A difference
+    /// that repeats on one target pauses the rollout whatever its share.
     pub max_mismatches: u16,
-    /// Maximum share of failed calls.
+    /// Maximum share of calls in which the candidate fails and the baseline does not.
     pub max_faults: u16,
     /// Maximum ratio of the candidate's p99 latency to the active version's.
     pub max_slowdown: u16,
     /// Latency increase that is always allowed, because small differences are noise.
     pub latency_slack: Millis,
-    /// Time without progress after which the rollout is reported as stalled.
+    /// Time without a comparison after which shadow is reported as stalled, and the member defers to the
+    /// others. Also the longest prolongation of probation.
     pub stall_timeout: Millis,
     /// Minimum period after activation in which a failing version is rolled back automatically.
     pub probation: Millis,
@@ -51,7 +59,8 @@ impl RolloutLimits {
         }
     }
 
-    /// Returns the reason for a rollback, if the candidate fails where the baseline does not.
+    /// Returns the reason for a rollback, if the candidate is proven to fail where the baseline does not.
+    /// Among several kinds of failure, the reason names traps first, then faults, then timeouts.
     pub(super) fn malfunction(&self, stats: &RolloutStats) -> Option<RollbackReason> {
         let RolloutStats { traps, timeouts, faults, .. } = *stats;
         let runs = stats.runs();
@@ -63,19 +72,23 @@ impl RolloutLimits {
         }
     }
 
-    /// Returns the reason for a rollback, if the candidate is much slower than the baseline.
+    /// Returns the reason for a rollback, if the candidate is proven to be much slower than the baseline.
     pub(super) fn slowdown(&self, stats: &RolloutStats) -> Option<RollbackReason> {
         let RolloutStats { p99_us, active_p99_us, .. } = *stats;
         (self.slowness(stats) == Certainty::Proven)
             .then_some(RollbackReason::Latency { p99_us, active_p99_us })
     }
 
-    /// Slow calls count only if they show in the 99th percentile.
+    /// Returns how certain it is that the candidate is too slow. Slow calls count only if they also show in
+    /// the 99th percentile.
     pub(super) fn slowness(&self, stats: &RolloutStats) -> Certainty {
         if self.is_slow(stats.p99_us, stats.active_p99_us) { stats.is_slow } else { Certainty::No }
     }
 
-    /// Returns whether one duration exceeds another by more than the tolerance.
+    /// Returns whether `micros` exceeds `reference` by both the allowed factor and the slack.
+    ///
+    /// With the defaults, 20 ms against 2 ms is not slow, because the increase is below 100 ms. Neither is
+    /// 500 ms against 200 ms, because the factor is below 3. But 150 ms against 2 ms is slow.
     pub(super) fn is_slow(&self, micros: u64, reference: u64) -> bool {
         micros > reference.saturating_mul(self.max_slowdown.into())
             && micros > reference.saturating_add(self.latency_slack.0.saturating_mul(1000))

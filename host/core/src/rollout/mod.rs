@@ -1,10 +1,58 @@
-//! State machine for the staged rollout of a plugin version.
+//! Plugin rollouts: decides which version of a plugin runs, and when a new version may replace the active
+//! version.
 //!
-//! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls
-//! and counts. A candidate goes through verified → compiled → validated → shadow → ready → probation →
-//! active. One that malfunctions is rolled back. One that merely differs from the active version may be a
-//! fix, so it is paused until an operator decides. Versions are compared only before the activation:
-//! afterwards the world may change in ways that only the new one understands.
+//! This file has [`Rollout`], the state machine for one new version on one member. The machine takes
+//! statistics, outside decisions and the time, and returns the next step. Nothing in this folder does I/O:
+//! the crate `muster-rollout` (`host/rollout`) loads plugins, calls them and writes to Raft. A health check
+//! usually takes this path:
+//!
+//! ```text
+//! received → verified → compiled → validated → shadow → ready → probation → active
+//!                                                ↕
+//!                                              paused
+//! ```
+//!
+//! A candidate that malfunctions is rolled back. A candidate that merely gives other results may be a fix, so
+//! its rollout is paused until an operator decides. Results are compared only before the activation:
+//! afterwards the world may change in ways that only the new version understands.
+//!
+//! For example, an operator installs version 2 of a health check at 10:00. With the default limits, both
+//! versions probe until 10:01, and only the verdicts of version 1 count. Once all live members are ready, the
+//! leader activates version 2. Until 10:02, a trap in version 2 still restores version 1.
+//!
+//! # Terms
+//!
+//! - The *row* is a plugin's entry in the Raft state, [`DesiredPlugin`]. The row says which version runs.
+//! - The *candidate* is the version that is being rolled out. The *baseline* is the version that the
+//!   candidate replaces: the active version before the activation, and the previous version in probation.
+//! - A *serial* numbers the installations of a plugin. Installing a version again gives a new serial.
+//! - A *target* is what both versions are called on, such as the instance 10.0.0.5:6379 for a health check.
+//! - In *shadow*, both versions of a health check probe real targets. Other kinds of plugin skip shadow, and
+//!   are compared on test cases during validation.
+//! - In *probation*, the candidate is active, but a malfunction still rolls the candidate back.
+//!
+//! # Files
+//!
+//! | file | change this file for |
+//! |---|---|
+//! | `mod.rs` | the stages, and the conditions that end a stage on one member |
+//! | `limits.rs` | the thresholds, their defaults, and which rollback reason a defect gets |
+//! | `reason.rs` | the messages and metric labels of rollbacks |
+//! | `call.rs` | the form to which a call is reduced for comparison, and the kinds of failure |
+//! | `verdict.rs` | which parts of a health check's verdict are compared |
+//! | `evidence.rs` | how many anomalies prove a defect, despite flapping targets and busy nodes |
+//! | `novelty.rs` | the proof for a result that only the candidate gives on a flapping target |
+//! | `stats.rs` | the counts and conclusions that `evidence.rs` passes to the state machine |
+//! | `difference.rs` | how differences are stored, merged and worded for the operator |
+//! | `version.rs` | what identifies a version |
+//! | `desired.rs` | the row, and the effects of votes, activations, rollbacks, grants and bindings |
+//! | `version_op.rs` | how versions enter the row, are remembered and are removed |
+//! | `guarded_op.rs` | the preconditions that make late proposals harmless |
+//! | `member.rs` | what one member runs, fetches and proposes, also after its plugin file has changed |
+//! | `file_request.rs` | whether a member's plugin file is behind the cluster's deployments |
+//!
+//! `tests/` tests the stages and the evidence, and `core/tests/plugin_versions` simulates members and their
+//! files. The manual has the rules under "Rollouts" in `reference/members.md`.
 
 mod call;
 mod desired;
@@ -47,7 +95,8 @@ pub use version_op::{
 
 use crate::base::time::Millis;
 
-/// Multiple of its required runs after which a stage ends although a suspicion is neither proven nor cleared.
+/// Multiple of a stage's required runs after which the stage ends although a suspicion is neither proven nor
+/// cleared. With the default of 50 runs, shadow stops waiting after 800 comparisons.
 const MAX_PROLONGATION: u64 = 16;
 /// Longest time that shadow waits for the next probe of a target, unless the stall timeout is longer.
 const MAX_PROBE_CYCLE: Millis = Millis::from_secs(300);
@@ -56,23 +105,23 @@ const MAX_PROBE_CYCLE: Millis = Millis::from_secs(300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutStage {
-    /// Its files were received.
+    /// The candidate's files were received.
     Received,
-    /// Its digest and signature are valid.
+    /// The candidate's digest and signature are valid.
     Verified,
-    /// It is compiled and callable.
+    /// The candidate is compiled and callable.
     Compiled,
-    /// It accepts all settings in use.
+    /// The candidate accepts all settings in use.
     Validated,
-    /// It runs alongside the active version; its verdicts are only compared.
+    /// The candidate probes alongside the active version. Its verdicts are compared, but not used.
     Shadow,
-    /// It differs from the active version, and stays in shadow until an operator decides.
+    /// The candidate differs from the active version, and waits for an operator. Shadow calls go on.
     Paused,
-    /// It passed locally and is waiting for the other members.
+    /// The candidate has passed on this member, and waits for the other members.
     Ready,
-    /// It is active, but is rolled back automatically if it malfunctions.
+    /// The candidate is active, but a malfunction rolls it back automatically.
     Probation,
-    /// It is the active version.
+    /// The candidate has passed probation, and the rollout is over.
     Active,
 }
 
@@ -91,16 +140,16 @@ impl RolloutStage {
 /// The decisions of operators and other members about a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutDecisions {
-    /// The stage to which an operator has promoted it.
+    /// The stage to which an operator has promoted the candidate.
     pub promotion: Promotion,
-    /// Some member has found that it differs.
+    /// Whether some member has found that the candidate differs.
     pub paused: bool,
-    /// An operator has accepted its differences.
+    /// Whether an operator has accepted the candidate's differences.
     pub accepted: bool,
-    /// It is to become the active version.
+    /// Whether the candidate is to become the active version, so that the remaining comparisons are skipped.
     pub activated: bool,
-    /// Another member has exercised it, and has completed the stage: the trial before
-    /// activation, probation after.
+    /// Whether the candidate has completed the current stage on another member: shadow before the activation,
+    /// and probation afterwards.
     pub passed_elsewhere: bool,
 }
 
@@ -116,39 +165,39 @@ impl RolloutDecisions {
 pub enum RolloutStep {
     /// The candidate has entered this stage.
     Enter(RolloutStage),
-    /// Discard the candidate, restoring the previous version if it was already active.
+    /// Discard the candidate. If the candidate is in probation, restore the previous version.
     RollBack(RollbackReason),
 }
 
 /// Why a candidate cannot be promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PromoteError {
-    /// Its settings have not been validated.
+    /// The candidate has yet to validate the settings in use.
     #[error("it has not been validated yet; wait until it reaches the shadow stage")]
     NotValidated,
-    /// It is active.
+    /// The candidate is the active version already.
     #[error("it is the active version already")]
     AlreadyActive,
-    /// It waits for a decision.
+    /// The candidate is paused, and its differences need a decision first.
     #[error(
         "it is paused; review its differences with `muster plugin status`, then run `muster plugin accept`"
     )]
     Paused,
 }
 
-/// The rollout of one candidate.
+/// The stage of one candidate on one member. The caller drives the rollout with [`Rollout::advance`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rollout {
     limits: RolloutLimits,
     stage: RolloutStage,
     entered_at: Millis,
-    /// Whether it goes through shadow.
+    /// Whether the candidate goes through shadow.
     has_trial: bool,
-    /// Whether shadow has run out of probes, so that this member defers to the others.
+    /// Whether shadow has run out of probes here, so that this member defers to the other members.
     is_idle: bool,
-    /// Time and count of the latest progress.
+    /// When [`Self::progress`] last grew, and its value then. Used to detect a stall.
     last_progress: (Millis, u64),
-    /// Time and count of the latest change in the number of awaited targets.
+    /// When the number of targets without a comparison last changed, and that number.
     last_coverage: (Millis, u64),
 }
 
@@ -167,7 +216,7 @@ impl Rollout {
         }
     }
 
-    /// Resumes the probation of the active version.
+    /// Resumes the probation of the active version after a restart. The probation time begins again at `now`.
     pub const fn in_probation(now: Millis, limits: RolloutLimits) -> Self {
         let mut rollout = Self::new(now, limits);
         rollout.enter(now, RolloutStage::Probation);
@@ -194,12 +243,17 @@ impl Rollout {
         self.has_trial
     }
 
-    /// Returns whether shadow is stalled for lack of probes.
+    /// Returns whether shadow has had no new comparison for the stall timeout.
     pub fn is_stalled(&self, now: Millis) -> bool {
         self.stage == RolloutStage::Shadow && now.since(self.last_progress.0) >= self.limits.stall_timeout
     }
 
-    /// Returns `Some` if this node does not hold the candidate back, with whether it has passed here.
+    /// Returns this member's vote on the candidate.
+    ///
+    /// - `Some(true)`: the candidate has passed here.
+    /// - `Some(false)`: this member has no probes to compare, and defers to the others. For example, other
+    ///   members probe the only two instances, and this member must not block the rollout.
+    /// - `None`: this member holds the candidate back, or the vote is over.
     pub const fn ready(&self) -> Option<bool> {
         match self.stage {
             RolloutStage::Ready => Some(true),
@@ -213,14 +267,16 @@ impl Rollout {
         self.enter(now, step);
     }
 
-    /// Records that the candidate accepts all settings in use. `has_trial`: it is a health check with targets
-    /// and an active version to compare with.
+    /// Records that the candidate accepts all settings in use.
+    ///
+    /// `has_trial` says whether the candidate needs shadow: it is a health check that has instances, and an
+    /// active version to be compared with.
     pub const fn validated(&mut self, now: Millis, has_trial: bool) {
         self.has_trial = has_trial;
         self.enter(now, RolloutStage::Validated);
     }
 
-    /// Returns the promotion that advances the candidate by one stage, or with `to_active` past all.
+    /// Returns the promotion that advances the candidate by one stage, or with `to_active` past all stages.
     ///
     /// # Errors
     /// Returns [`PromoteError`] if the current stage cannot be skipped.
@@ -234,7 +290,8 @@ impl Rollout {
         }
     }
 
-    /// Returns the count that the current stage needs to complete.
+    /// Returns the number of runs that count for the current stage: responses in probation, and compared
+    /// calls before.
     pub const fn progress(&self, stats: &RolloutStats) -> u64 {
         match self.stage {
             RolloutStage::Probation => stats.responses,
@@ -244,13 +301,18 @@ impl Rollout {
 
     /// Returns the minimum duration of the current stage.
     pub fn min_duration(&self, decisions: RolloutDecisions) -> Millis {
-        // A member that restarts must not delay the others by more than its own evidence takes.
+        // For example, a member restarts at 10:05, and the others have been ready since 10:01. That member
+        // must not delay the activation by more than its own comparisons take.
         let is_waived = decisions.passed_elsewhere && self.stage != RolloutStage::Probation;
         if is_waived { Millis(0) } else { self.limits.requirements(self.stage).1 }
     }
 
-    /// Returns whether shadow or a pause waits for the first comparison on some targets.
-    /// It gives up when none has come for too long, because they may have left.
+    /// Returns whether shadow or a pause still waits for the first comparison on some targets.
+    ///
+    /// A version may be wrong for a single target, so every target is compared. But a target may have been
+    /// deregistered, so the wait ends when no further target was covered for two probe intervals. That time
+    /// is capped at 5 minutes, but is never below the stall timeout. For example, with an interval of 60 s
+    /// and the last new target at 10:00, the wait ends at 10:02.
     pub fn awaits_targets(&self, now: Millis, stats: &RolloutStats) -> bool {
         let cycle = stats.probe_cycle.unwrap_or_default();
         let patience = (cycle + cycle).min(MAX_PROBE_CYCLE).max(self.limits.stall_timeout);
@@ -259,7 +321,11 @@ impl Rollout {
             && now.since(self.last_coverage.0) < patience
     }
 
-    /// Returns whether the stage is prolonged to prove or clear a suspicion.
+    /// Returns whether the stage is prolonged to prove or clear a suspected defect.
+    ///
+    /// For example, the 50th comparison is the first that differs: ending shadow now could activate a wrong
+    /// version. Differences no longer count once accepted, and in probation only failures count.
+    /// `MAX_PROLONGATION` limits the extra runs.
     pub fn has_suspicion(&self, stats: &RolloutStats, decisions: RolloutDecisions) -> bool {
         let differs = if decisions.accepts_differences() { Certainty::No } else { stats.differs };
         let is_compared = self.stage != RolloutStage::Probation;
@@ -270,8 +336,11 @@ impl Rollout {
             && self.progress(stats) < runs.saturating_mul(MAX_PROLONGATION)
     }
 
-    /// Returns how many more runs shadow needs now. They are spread over three quarters of the stage, which
-    /// leaves room for the interval between probes.
+    /// Returns how many extra probes shadow needs now, so that a small service completes the stage in time.
+    ///
+    /// The required runs are spread over three quarters of the stage, which leaves room for the interval
+    /// between probes. For example, of 50 runs in 60 s, 20 are due after 18 s, and all after 45 s. A
+    /// suspicion asks for at least [`MAX_REPETITIONS`] runs.
     pub fn missing_runs(&self, now: Millis, stats: &RolloutStats, decisions: RolloutDecisions) -> u64 {
         if self.stage != RolloutStage::Shadow {
             return 0;
@@ -283,12 +352,17 @@ impl Rollout {
         if self.has_suspicion(stats, decisions) { missing.max(MAX_REPETITIONS.into()) } else { missing }
     }
 
-    /// Returns the time after which probation ends: its minimum, and longer while there has been no call.
+    /// Returns the time after which probation ends: the configured time, plus the stall timeout while the
+    /// candidate has not been called. By default, that is one minute or two.
     pub fn probation_length(&self, stats: &RolloutStats) -> Millis {
         self.limits.probation + if stats.runs() == 0 { self.limits.stall_timeout } else { Millis(0) }
     }
 
-    /// Takes at most one step. Time alone activates no version.
+    /// Takes at most one step, and returns that step. The caller repeats the call until the result is `None`.
+    ///
+    /// A proven malfunction rolls the candidate back in any stage from validation to probation, and a proven
+    /// slowdown does so before probation. Time alone activates no version: probation begins only with
+    /// [`RolloutDecisions::activated`].
     pub fn advance(
         &mut self,
         now: Millis,
@@ -315,6 +389,7 @@ impl Rollout {
         let awaits_targets = self.awaits_targets(now, stats);
         let has_evidence = has_runs && !awaits_targets && !stats.awaits_step_faults;
         let is_complete = has_elapsed && has_evidence && !self.has_suspicion(stats, decisions);
+        // A probe cycle of zero means that this member has no targets, and need not wait for a stall.
         let is_unused = has_elapsed && progress == 0 && stats.probe_cycle == Some(Millis(0));
         self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets && !stats.awaits_step_faults;
         let is_over =
@@ -322,6 +397,8 @@ impl Rollout {
         let is_accepted = decisions.accepts_differences();
         let differs_here = stats.differs == Certainty::Proven || stats.test_differences > 0;
         let differs = !is_accepted && (decisions.paused || differs_here);
+        // The order of the arms is their precedence: an activation overrides a pause, and a pause overrides
+        // readiness and a promotion past shadow.
         let next = match self.stage {
             Probation if is_over && !self.awaits_confirmation(now, stats, decisions) => Active,
             Probation => return None,
@@ -331,17 +408,20 @@ impl Rollout {
             Ready => return None,
             _ if decisions.promotion != Promotion::None || !self.has_trial => Ready,
             Validated | Paused => Shadow,
+            // An operator's acceptance also ends a shadow stage that has no calls to compare.
             Shadow if is_complete || (self.is_idle && is_accepted) => Ready,
             _ => return None,
         };
-        // The comparisons go on during a pause, so its time counts for shadow.
+        // The comparisons go on during a pause, so the time of the pause counts for shadow. For example, a
+        // candidate that is paused at 10:00 and accepted at 10:30 need not wait another minute.
         let paused_at = (self.stage == Paused && next == Shadow).then_some(self.entered_at);
         self.enter(now, next);
         self.entered_at = paused_at.unwrap_or(now);
         Some(RolloutStep::Enter(next))
     }
 
-    /// Returns whether probation is prolonged for a suspicion. The calls that would decide may never come.
+    /// Returns whether probation is prolonged for a suspected malfunction. The calls that would decide may
+    /// never come, so the stall timeout limits the extra time.
     fn awaits_confirmation(&self, now: Millis, stats: &RolloutStats, decisions: RolloutDecisions) -> bool {
         let limit = self.limits.probation + self.limits.stall_timeout;
         self.has_suspicion(stats, decisions) && now.since(self.entered_at) < limit

@@ -1,37 +1,51 @@
-//! Finds results that only the candidate gives on a target.
+//! Finds a result that only the candidate gives on one target, even while that target flaps.
 //!
-//! A flapping target explains why two calls differ, but it shows each of its states to both versions.
-//! So a result that the candidate keeps giving, and the baseline never gives, is the candidate's own.
+//! The *candidate* is the new version of a plugin, and the *baseline* is the version that the candidate
+//! replaces. A result is *novel* if the baseline has never given that result on the target.
+//!
+//! A flapping target explains why two calls differ, but shows each of its states to both versions. So a
+//! result that the candidate keeps giving, and the baseline never gives, is the candidate's own. For example,
+//! 10.0.0.5 alternates between up and down. The baseline says "passed" or "failed", and the candidate says
+//! "warning" or "failed". No difference repeats often enough in a row to be confirmed, but the 20th "warning"
+//! is proof.
+//!
+//! Change this file for the thresholds of that proof. `evidence.rs` keeps a `Novelty` for each target, and
+//! has the proofs by repetition and by frequency.
 
 use super::call::{CallEffect, fingerprint};
 use super::stats::Certainty;
 use std::hash::Hash;
 
-/// Occurrences that prove a result novel. Chance gives them all to the same version once in a million.
+/// Occurrences that prove a result novel. If both versions were equally likely to give the result, all 20
+/// would go to the candidate once in a million times.
 const PROVEN_COUNT: u32 = 20;
 /// Occurrences that raise a suspicion.
 const SUSPICIOUS_COUNT: u32 = 2;
-/// Comparisons without the result after which it is no longer looked for.
+/// Comparisons without the suspected result after which the rollout stops waiting for that result.
 const MAX_IDLE: u32 = 16;
 
-/// The baseline's results on one target, and the candidate's current result that is not among them.
+/// The baseline's results on one target, and the one novel result of the candidate that is being counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Novelty {
-    /// A Bloom filter. It fills up if the results keep changing, and then nothing is novel.
+    /// A Bloom filter of 128 bits with the baseline's results, both with and without their details. If the
+    /// results keep changing, the filter fills up, and then nothing is novel.
     seen: [u64; 2],
+    /// The novel result that is being counted.
     effect: Option<CallEffect>,
+    /// Occurrences of `effect`.
     count: u32,
-    /// Comparisons since the latest occurrence.
+    /// Comparisons since the latest occurrence of `effect`.
     idle: u32,
 }
 
 impl Novelty {
-    /// Records a pair of calls, and returns whether it shows a novel result.
+    /// Records a pair of calls, and returns how certain it is that this pair shows a novel result.
     pub(super) fn record(&mut self, candidate: CallEffect, baseline: CallEffect) -> Certainty {
         for bit in bits(&baseline).into_iter().chain(bits(&baseline.main())) {
             self.seen[bit / 64] |= 1 << (bit % 64);
         }
         self.idle = self.idle.saturating_add(1);
+        // The baseline has now given the suspected result too, which clears the suspicion.
         if self.effect.is_some_and(|effect| self.has_seen(&effect)) {
             self.effect = None;
             self.count = 0;
@@ -40,6 +54,7 @@ impl Novelty {
             return Certainty::No;
         }
         if self.effect != Some(candidate) {
+            // Only one result is counted at a time, and another result must not reset an open suspicion.
             if self.is_pending() {
                 return Certainty::No;
             }
@@ -47,7 +62,8 @@ impl Novelty {
             self.count = 0;
         }
         self.idle = 0;
-        // If only details are novel, a pair with different outcomes shows the flapping instead.
+        // If only the details are novel, a pair with different outcomes shows the flapping instead, and does
+        // not count.
         if candidate.main() != baseline.main() && self.has_seen(&candidate.main()) {
             return Certainty::No;
         }
@@ -69,6 +85,7 @@ impl Novelty {
     }
 }
 
+/// Returns the four positions of `value` in the Bloom filter.
 fn bits(value: &impl Hash) -> [usize; 4] {
     let [a, b, c, d, ..] = fingerprint(value).to_le_bytes();
     [a, b, c, d].map(|byte| usize::from(byte % 128))

@@ -1,12 +1,16 @@
-//! Rollback reasons.
+//! The reasons for which a plugin version is rolled back, with their messages and metric labels.
+//!
+//! The *candidate* is the version that is being rolled out. This file only names and words the reasons:
+//! `limits.rs` chooses the reason for a defect that `evidence.rs` has proven. A new variant needs a label in
+//! [`RollbackReason::LABELS`], which the metrics and the OpenAPI document list.
 
 /// Why a candidate was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackReason {
-    /// A preparation step failed.
+    /// A preparation step failed, such as the signature check, the compilation or the validation of settings.
     #[error("{0}")]
     Rejected(String),
-    /// It trapped.
+    /// The candidate trapped.
     #[error("trapped in {traps} of {runs} calls")]
     Traps {
         /// Number of traps.
@@ -14,7 +18,7 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// It exceeded the time or CPU limit.
+    /// The candidate exceeded the time or CPU limit.
     #[error("timed out in {timeouts} of {runs} calls")]
     Timeouts {
         /// Number of timeouts.
@@ -22,7 +26,7 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// It reported faults, or its output was invalid or refused.
+    /// The candidate returned errors or invalid output, or reached its own limit of concurrent calls.
     #[error("failed in {faults} of {runs} calls")]
     Faults {
         /// Number of failed calls.
@@ -30,10 +34,11 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// A member of an earlier release reported a difference after the activation.
+    /// A member of an earlier release reported a difference after the activation. Before the activation, a
+    /// difference only pauses the rollout.
     #[error("its results differ from those of the previous version")]
     Mismatch,
-    /// It is slow.
+    /// The candidate is much slower than the active version.
     #[error(
         "p99 latency was {} ms, against {} ms for the active version",
         p99_us.div_ceil(1000),
@@ -45,13 +50,13 @@ pub enum RollbackReason {
         /// The active version's p99 latency in microseconds.
         active_p99_us: u64,
     },
-    /// An operator requested it.
+    /// An operator requested the rollback, by command or by reverting the plugin file.
     #[error("an operator rolled it back")]
     Operator,
-    /// It failed on another member.
+    /// The candidate failed on another member.
     #[error("member {node}: {reason}")]
     Member {
-        /// Its id.
+        /// That member's id.
         node: u64,
         /// That member's reason.
         reason: String,
@@ -62,7 +67,8 @@ pub enum RollbackReason {
 }
 
 impl RollbackReason {
-    /// All metric label values. `fooled` is no longer counted, but its series remains.
+    /// All metric label values, in the order of the indexes in [`Self::as_str`]. No reason has the label
+    /// `fooled`, but its series is still exported.
     pub const LABELS: [&'static str; 10] = [
         "refused", "trap", "deadline", "fault", "mismatch", "latency", "operator", "replaced", "member",
         "fooled",

@@ -1,15 +1,24 @@
-//! Compares verdicts.
+//! Decides which parts of a health check's verdict count when two versions of the check are compared.
+//!
+//! A version differs only if its verdict would have another effect: another outcome, another role, or other
+//! *published* facts, which are those that the service asks for with `--facts`. For example, "passed, PONG"
+//! and "passed, ok" for 10.0.0.5:6379 agree, but `role=primary` and `role=replica` differ.
+//!
+//! Change this file to compare more or less of a verdict. `call.rs` defines [`CallEffect`], `evidence.rs`
+//! weighs a difference, and `difference.rs` words a difference for the operator.
 
 use super::call::{CallEffect, fingerprint};
 use crate::verdicts::plugin::{Outcome, Verdict};
 use crate::{verdicts::facts, verdicts::roles};
 
 impl CallEffect {
-    /// Returns the effect of a verdict on a target for which the facts `published` are published.
+    /// Returns the effect of a verdict. `published` names the facts that the target's service publishes.
     pub fn of_verdict(verdict: &Verdict, published: &[String]) -> Self {
-        // The message only explains the outcome, as does the code except for the rules on roles.
+        // The message only explains the outcome. So does the code, except that the code tells a wrong role
+        // from lag, which `roles::rejected` covers below.
         let Verdict { outcome, code: _, message: _, facts: _ } = verdict;
-        // Numbers change by themselves, so only their presence counts.
+        // Numbers change between two calls by themselves, as `lag-seconds` does, so only their presence
+        // counts.
         let facts = published_facts(verdict, published);
         let facts: Vec<_> =
             facts.map(|(name, value)| (name, facts::number(value).is_none().then_some(value))).collect();
@@ -17,7 +26,9 @@ impl CallEffect {
     }
 }
 
-/// Returns the verdict's role, which affects health, and those of the facts `published` that it would set.
+/// Returns the names and values of the facts that `verdict` would set: the role, and those in `published`.
+///
+/// The role is always included, because the role affects health. An inconclusive verdict sets no facts.
 pub fn published_facts<'a>(
     verdict: &'a Verdict,
     published: &'a [String],
