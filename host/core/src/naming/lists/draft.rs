@@ -1,7 +1,16 @@
-//! Incremental construction of a service's next instance list.
+//! Keeps the instance list of a service up to date between snapshots, without rebuilding it for each change.
 //!
-//! A change costs the same in a service of any size, with any overlays. The other publications are read only
-//! when the change alone does not determine the result.
+//! A *publication* is the set of instances that one client has registered in one service. An *overlay* is the
+//! durable row with an instance's overrides, drain, failure and facts. The *draft* has one entry for each
+//! address and service cluster: the published instance with its overlay applied.
+//!
+//! A change of one publication costs the same in a service of any size, with any overlays. The exception is a
+//! *contested* address, which several clients publish. For example, if two connections publish 10.0.0.2:8080
+//! and the listed one closes, the other registration must appear. Only then are the other publications read,
+//! by `ListDraft::repair`.
+//!
+//! `naming/registry/` owns the drafts and calls this file. To change how an overlay affects an instance, see
+//! `model/listed/`. To change which instances a query gets, see `calls.rs`.
 
 use crate::checks::own_verdicts::OwnVerdicts;
 use crate::model::host_drain::HostDrains;
@@ -15,11 +24,12 @@ use std::sync::Arc;
 /// A service's overlays, by [`Instance::metadata_id`].
 pub(in crate::naming) type Overlays = BTreeMap<String, Overlay>;
 
-/// What is committed about the instances of a service.
+/// The committed rows that apply to the instances of a service: their overlays, and the drains of whole
+/// hosts.
 #[derive(Clone, Copy, Default)]
 pub(in crate::naming) struct ServiceOverlays<'a> {
     stored: Option<&'a Overlays>,
-    /// The drains of hosts, and the service's namespace. `None` if there are none.
+    /// The drains of hosts, and the service's namespace to look them up with. `None` if no host is drained.
     host_drains: Option<(&'a HostDrains, &'a str)>,
 }
 
@@ -32,7 +42,10 @@ impl<'a> ServiceOverlays<'a> {
         Self { stored, host_drains: (!hosts.is_empty()).then_some((hosts, namespace)) }
     }
 
-    /// Returns the overlay of an instance. On a drained host, it has the mark of a drain.
+    /// Returns the overlay that applies to `instance`.
+    ///
+    /// The drain of a host is a row of its own, which also covers future instances. So every instance on that
+    /// host gets the mark of a drain here, whether or not it has a stored overlay.
     fn of(self, instance: &Instance) -> Option<Cow<'a, Overlay>> {
         let stored = self.stored.and_then(|all| all.get(&instance.metadata_id()));
         match self.host_drains.and_then(|(all, namespace)| all.covering(namespace, &instance.ip)) {
@@ -44,37 +57,46 @@ impl<'a> ServiceOverlays<'a> {
     }
 }
 
-/// Lists `instance` with its overlay.
+/// Returns the list entry for `instance` with its overlay, and without this member's corrections.
 fn with_overlay(overlays: ServiceOverlays<'_>, instance: &Arc<Instance>) -> Listed {
     Listed::new(instance, overlays.of(instance).as_deref(), Corrections::NONE)
 }
 
-/// What this member knows of a service beyond the committed results of its checks.
+/// What this member knows about a service beyond the committed results of its checks.
+///
+/// Corrections apply to each snapshot, and are never stored in the draft.
 #[derive(Clone, Copy)]
 pub(in crate::naming) struct ListCorrections<'a> {
+    /// How to show the instances whose published facts, such as a role, are outdated.
     pub masks: Option<&'a FactMasks>,
+    /// The verdicts that this member has reached while it was disconnected from the majority.
     pub own_verdicts: Option<&'a OwnVerdicts>,
+    /// The recorded primary, which overrules the health and the roles of the servers.
     pub primary: Option<&'a PrimaryRules<'a>>,
 }
 
-/// The last published list with the changes since then.
+/// The list of a service as of its latest change, from which the next snapshot is made.
 #[derive(Debug)]
 pub(in crate::naming) struct ListDraft {
     pub instances: InstanceList,
-    /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
-    /// `None` if there are none, as in most services.
+    /// The addresses that several clients publish. Only one registration is listed for each, so its removal
+    /// reveals another registration. `None` if no address is contested, as in most services.
     pub contested: Option<Box<InstanceList>>,
-    /// The number of instances whose listing depends on the check records of the others.
+    /// The number of [dependent](is_dependent) instances. At 0, `change.rs` need not compare whole lists.
     pub dependents: usize,
 }
 
-/// Returns whether the listing of an instance depends on the other instances.
+/// Returns whether the other instances decide how `instance` is listed.
+///
+/// A failing instance is hidden only while another instance replaces it, and a newcomer is held back only
+/// while another instance passes. See `calls.rs`.
 pub(super) fn is_dependent(instance: &Listed) -> bool {
     !instance.healthy || instance.awaits_admission()
 }
 
 impl ListDraft {
-    /// Builds a draft from all published instances, in order of precedence.
+    /// Builds a draft from all published instances. They must be in order of precedence, which decides the
+    /// registration that is listed at a contested address.
     pub(in crate::naming) fn build<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: ServiceOverlays<'_>,
@@ -86,7 +108,8 @@ impl ListDraft {
         Self { instances, contested, dependents }
     }
 
-    /// Returns the list with what this member knows beyond the committed results of the checks.
+    /// Returns the list for a snapshot: the draft with this member's corrections. The draft itself stays
+    /// unchanged.
     pub(in crate::naming) fn corrected(
         &self,
         overlays: ServiceOverlays<'_>,
@@ -104,6 +127,8 @@ impl ListDraft {
                 list.put(listed.sort_key(), Some(corrected));
             }
         };
+        // The recorded primary can affect every server. A mask or an own verdict affects only the instance
+        // that it names.
         if primary.is_some() {
             self.instances.iter().for_each(correct);
         } else {
@@ -113,14 +138,15 @@ impl ListDraft {
         list
     }
 
-    /// Returns whether another client also publishes one of `instances`.
+    /// Returns whether any of `instances` is at a contested address.
     pub(in crate::naming) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
         self.contested
             .as_ref()
             .is_some_and(|all| instances.iter().any(|one| all.get(one.sort_key()).is_some()))
     }
 
-    /// Builds the entries at the keys of `changed` again, from instances in order of precedence.
+    /// Rebuilds the entries at the addresses of `changed`, and keeps all other entries. `published` has the
+    /// service's published instances in order of precedence, as for [`Self::build`].
     pub(in crate::naming) fn repair<'a>(
         &mut self,
         changed: &InstanceList,
@@ -138,8 +164,10 @@ impl ListDraft {
         self.dependents = self.instances.iter().filter(|instance| is_dependent(instance)).count();
     }
 
-    /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
-    /// repaired.
+    /// Replaces the `removed` instances of one client by its `new` instances.
+    ///
+    /// Returns `false` if another client also publishes one of the addresses. The draft may then be half
+    /// updated, and the caller must [repair](Self::repair) it.
     pub(in crate::naming) fn apply_change(
         &mut self,
         removed: &[Arc<Instance>],
@@ -152,6 +180,8 @@ impl ListDraft {
             let [before, after] =
                 [&removed, &new].map(|one| usize::from(one.as_ref().is_some_and(is_dependent)));
             self.dependents = (self.dependents + after).saturating_sub(before);
+            // If the replaced entry is not this client's old instance, another client publishes the address
+            // too.
             self.contested.as_ref().is_none_or(|all| all.get(changed.sort_key()).is_none())
                 && self.instances.put(changed.sort_key(), new) == removed
         };

@@ -1,7 +1,15 @@
-//! Push scheduling with leading-edge throttling.
+//! Decides when the push of a service's list is due, with leading-edge throttling.
 //!
-//! A single change is pushed at once. Changes within the interval after it are batched into one push. Nacos
-//! delays every change (`PushDelayTask`).
+//! Nacos delays every change (`PushDelayTask`). Here, the first change after a quiet time is pushed at once,
+//! and the changes in the interval after that push are batched. For example, with the default delay of
+//! 500 ms, changes at 1.0 s, 1.1 s and 1.2 s cause pushes at 1.0 s and 1.5 s.
+//!
+//! The interval is longer for a service with many instances and subscribers, up to 2 s. That applies only to
+//! an *update*. A *loss*, which takes calls away from an instance, waits only for the push delay. A *single*
+//! push is for one client: the first push after it subscribes, or a retry.
+//!
+//! `change.rs` tells losses from updates. `naming/clients/pushes.rs` schedules the pushes and turns those
+//! that are due into effects, and `host/registry/src/push_queue.rs` queues them for sending.
 
 use super::change::ListChange;
 use crate::base::ids::{ClientId, ServiceKey, ServiceMap};
@@ -10,31 +18,39 @@ use crate::naming::MAX_STEP_ITEMS;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Minimum time between two pushes of a service's changes. Source: Nacos `PushConfig` (`pushTaskDelay`).
+/// Default minimum time between two pushes of a service's changes. Source: Nacos `PushConfig`
+/// (`pushTaskDelay`).
 pub const PUSH_DELAY: Millis = Millis(500);
 /// Delay before a failed push is retried. Source: Nacos `PushConfig` (`pushTaskRetryDelay`).
 pub const PUSH_RETRY_DELAY: Millis = Millis(1_000);
-/// Instances times recipients of the largest push that may follow another after the push delay.
-/// The interval grows in proportion for larger ones.
+/// The size, in instances times recipients, up to which an update follows the previous push after the push
+/// delay.
+///
+/// The interval grows in proportion for larger pushes. For example, 20 instances with 1,000 subscribers are
+/// pushed once a second.
 const CHEAP_PUSH_ENTRIES: u64 = 10_000;
-/// Limit of that interval, unless the push delay is longer.
+/// Maximum interval after a large push, unless the push delay itself is longer.
 const MAX_PUSH_INTERVAL: Millis = Millis::from_secs(2);
 
 /// The subscribers that a push is for.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::naming) struct Recipients {
+    /// Whether the push is for every subscriber of the service.
     all: bool,
-    /// Selections of service clusters, as the subscribers wrote them.
+    /// The push is for the subscribers with these values of the parameter `clusters`, compared as they wrote
+    /// them.
     clusters: BTreeSet<ArcStr>,
+    /// The clients that get a single push.
     pub(in crate::naming) clients: BTreeSet<ClientId>,
 }
 
 impl Recipients {
+    /// Returns whether the push is for `client`, which has subscribed with `clusters`.
     pub(in crate::naming) fn contains(&self, client: &ClientId, clusters: &str) -> bool {
         self.covers(clusters) || self.clients.contains(client)
     }
 
-    /// Returns whether the push reports a change, rather than being meant for single clients.
+    /// Returns whether the push reports a change of the list, rather than being only for single clients.
     pub(in crate::naming) fn is_for_change(&self) -> bool {
         self.all || !self.clusters.is_empty()
     }
@@ -44,24 +60,28 @@ impl Recipients {
     }
 }
 
+/// A scheduled push of one service. It has no list, because the latest snapshot is sent when the push is due.
 #[derive(Debug)]
 pub(in crate::naming) struct PendingPush {
     due: Millis,
-    /// Time of the earliest change in this push.
+    /// When the earliest change or request in this push was scheduled.
     pub(in crate::naming) since: Millis,
     pub(in crate::naming) to: Recipients,
 }
 
-/// At most one pending push per service.
+/// The pending pushes, at most one for each service, with an index by due time.
 #[derive(Debug, Default)]
 struct Timetable {
     pending: ServiceMap<PendingPush>,
-    /// May hold stale entries; `pending` has the actual due time.
+    /// An entry stays when its push is moved or taken, so only `pending` has the actual due time.
     by_time: BTreeMap<Millis, Vec<ServiceKey>>,
 }
 
 impl Timetable {
-    /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
+    /// Schedules a push for `due`, or joins the service's pending push. Returns the recipients, for the
+    /// caller to extend.
+    ///
+    /// The earlier due time wins, so that a stream of changes cannot postpone a push forever (N261).
     fn merge(&mut self, now: Millis, due: Millis, service: &ServiceKey) -> &mut Recipients {
         let unscheduled = || PendingPush { due: Millis(u64::MAX), since: now, to: Recipients::default() };
         let push = self.pending.entry(service.clone()).or_insert_with(unscheduled);
@@ -72,6 +92,7 @@ impl Timetable {
         &mut push.to
     }
 
+    /// Removes and returns a push that is due, and discards the outdated entries of `by_time` on the way.
     fn pop_due(&mut self, now: Millis) -> Option<(ServiceKey, PendingPush)> {
         loop {
             let mut entry = self.by_time.first_entry().filter(|entry| *entry.key() <= now)?;
@@ -88,21 +109,24 @@ impl Timetable {
     }
 }
 
-/// The earliest times of a service's next push.
+/// The earliest times at which a service may be pushed again, for a loss and for an update.
 #[derive(Clone, Copy, Debug)]
 struct Throttle {
     loss: Millis,
     update: Millis,
 }
 
+/// The pending pushes of all services, and the throttles of the services that were pushed recently.
 #[derive(Debug)]
 pub(in crate::naming) struct PushScheduler {
+    /// The setting `naming.push-delay`.
     delay: Millis,
     changes: Timetable,
-    /// First pushes and retries. They are kept apart, or each would cut the interval of the changes short.
+    /// The single pushes: first pushes and retries. They are kept apart from `changes`, where the earlier due
+    /// time wins, or every new subscriber would cut the interval short for all subscribers.
     singles: Timetable,
     throttles: ServiceMap<Throttle>,
-    /// The times at which to look for an expired throttle, in order.
+    /// When to look whether a service's throttle has expired and can be dropped, in order of time.
     throttle_expiries: VecDeque<(Millis, ServiceKey)>,
 }
 
@@ -117,6 +141,7 @@ impl PushScheduler {
         }
     }
 
+    /// Returns when `change` may be pushed: now, or when the service's throttle allows.
     fn due(&self, now: Millis, service: &ServiceKey, change: ListChange) -> Millis {
         let earliest = self.throttles.get(service).map(|throttle| match change {
             ListChange::Loss => throttle.loss,
@@ -125,7 +150,7 @@ impl PushScheduler {
         earliest.unwrap_or(now).max(now)
     }
 
-    /// Schedules a push to the subscribers of `clusters`.
+    /// Schedules the push of `change` to the subscribers that have subscribed with `clusters`.
     pub(in crate::naming) fn schedule_change(
         &mut self,
         now: Millis,
@@ -136,7 +161,8 @@ impl PushScheduler {
         self.changes.merge(now, self.due(now, service, change), service).clusters.insert(clusters.clone());
     }
 
-    /// Returns whether no change could add to the pending push for `clusters`, or hasten it.
+    /// Returns whether the subscribers of `clusters` already get a push as early as a loss would be pushed. A
+    /// further change then needs no comparison of their lists.
     pub(in crate::naming) fn is_scheduled(&self, now: Millis, service: &ServiceKey, clusters: &str) -> bool {
         let pending = self.changes.pending.get(service).filter(|push| push.to.covers(clusters));
         pending.is_some_and(|push| push.due <= self.due(now, service, ListChange::Loss))
@@ -147,17 +173,23 @@ impl PushScheduler {
         self.changes.merge(now, self.due(now, service, ListChange::Loss), service).all = true;
     }
 
-    /// Schedules a push to all subscribers after the delay, for a change that the next one may supersede.
+    /// Schedules a push to all subscribers after the push delay, even if the service is not throttled.
+    ///
+    /// This is for a list that has become empty. A client that registers again first deregisters, and if it
+    /// is back within the delay, subscribers never see the empty list.
     pub(in crate::naming) fn schedule_all_delayed(&mut self, now: Millis, service: &ServiceKey) {
         self.changes.merge(now, now + self.delay, service).all = true;
         let Some(push) = self.changes.pending.get_mut(service) else { return };
-        // Also postpone a push that is already pending.
+        // A push that is already pending would send the empty list too, so postpone it as well. The delay
+        // counts from its earliest change, so that repeated calls cannot postpone it forever.
         if push.due < push.since + self.delay {
             push.due = push.since + self.delay;
             self.changes.by_time.entry(push.due).or_default().push(service.clone());
         }
     }
 
+    /// Schedules a single push to `client`, at most `delay` from now. It neither waits for the throttle nor
+    /// starts one.
     pub(in crate::naming) fn schedule_one(
         &mut self,
         now: Millis,
@@ -168,12 +200,13 @@ impl PushScheduler {
         self.singles.merge(now, now + delay, service).clients.insert(client.clone());
     }
 
-    /// Returns the number of services whose push is not due yet.
+    /// Returns the number of services that have a pending push.
     pub(in crate::naming) fn pending(&self) -> usize {
         let singles = self.singles.pending.keys().filter(|key| !self.changes.pending.contains_key(*key));
         self.changes.pending.len() + singles.count()
     }
 
+    /// Returns the pending pushes of `service`: at most one for its changes, and one for single clients.
     pub(in crate::naming) fn pending_of(&self, service: &ServiceKey) -> impl Iterator<Item = &PendingPush> {
         self.changes.pending.get(service).into_iter().chain(self.singles.pending.get(service))
     }
@@ -182,7 +215,10 @@ impl PushScheduler {
         [&self.changes, &self.singles].iter().filter_map(|table| table.by_time.keys().next()).min().copied()
     }
 
-    /// Removes the pushes that are due, as many as one step handles. A change takes the singles with it.
+    /// Removes and returns the pushes that are due, at most [`MAX_STEP_ITEMS`].
+    ///
+    /// The push of a change also serves the clients that wait for a single push of that service, so they get
+    /// the list only once.
     pub(in crate::naming) fn take_due(&mut self, now: Millis) -> Vec<(ServiceKey, PendingPush)> {
         while let Some((_, service)) = self.throttle_expiries.pop_front_if(|(at, _)| *at <= now) {
             if self.throttles.get(&service).is_some_and(|throttle| throttle.update <= now) {
@@ -202,7 +238,8 @@ impl PushScheduler {
         std::iter::from_fn(next).take(MAX_STEP_ITEMS).collect()
     }
 
-    /// Starts the interval after the push of a change. `entries` is its instances times its recipients.
+    /// Starts the interval that follows the push of a change. `entries` is the size of that push: its
+    /// instances times its recipients.
     pub(in crate::naming) fn throttle(&mut self, now: Millis, service: &ServiceKey, entries: usize) {
         let longest = MAX_PUSH_INTERVAL.max(self.delay);
         let interval = Millis(self.delay.0.saturating_mul(entries as u64) / CHEAP_PUSH_ENTRIES);

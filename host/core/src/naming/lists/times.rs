@@ -1,36 +1,50 @@
-//! The `lastRefTime` of the lists that one connection gets.
+//! Chooses the `lastRefTime` of each instance list that one gRPC connection gets.
 //!
-//! The Go SDK drops a list whose time is not later than that of the list that it holds. An unchanged list is
-//! not pushed again, so two lists within one millisecond must get different times.
+//! The Go SDK drops a list whose time is not later than the time of the list that it holds. An unchanged list
+//! is not pushed again, so a dropped list would stay missing. Two lists of a service within one millisecond
+//! must therefore get different times. For example, after a response at 10:00:00.005, a push in the same
+//! millisecond gets 10:00:00.006.
+//!
+//! Each connection has its own [`ListTimes`]. For clients that move between members with different clocks,
+//! see `naming/clients/list_lead.rs`, and `CLOCK_TOLERANCE` in `naming/clients/pushes.rs`.
 
 use crate::base::ids::{ServiceKey, ServiceMap};
 use crate::base::time::Millis;
 
-/// Maximum lead of a response over the clock. Without it, a client that queries more than once per
-/// millisecond would run ahead, and drop the lists of the next member that it connects to.
+/// Maximum lead of a response's time over the clock.
+///
+/// Without a limit, the times of a client that queries more than once per millisecond would run ever further
+/// ahead. That client would then drop the lists of the next member that it connects to.
 const MAX_RESPONSE_LEAD: Millis = Millis::from_secs(1);
 
-/// The latest time that each service was sent with, while the clock has not passed it.
+/// The latest `lastRefTime` that one connection got for each service. A time is forgotten once the clock has
+/// passed it.
 #[derive(Debug, Default)]
 pub struct ListTimes {
     latest: ServiceMap<Millis>,
+    /// The latest clock reading. `latest` has no earlier time.
     pruned_at: Millis,
 }
 
 impl ListTimes {
-    /// Returns the time for a push, which is later than that of every earlier list of the service.
+    /// Returns the time for a push. It is later than the time of every earlier list of `service`, whatever
+    /// the lead.
     pub fn for_push(&mut self, now: Millis, service: &ServiceKey) -> Millis {
         self.next(now, service, Millis(u64::MAX))
     }
 
-    /// Returns the time for a response. Call it before reading the list: an outdated list must not get a
-    /// later time than the push that replaces it.
+    /// Returns the time for the response to a query.
+    ///
+    /// Call this before reading the list. Otherwise an outdated list could get a later time than the push
+    /// that replaces it, and the SDK would drop that push.
     pub fn for_response(&mut self, now: Millis, service: &ServiceKey) -> Millis {
         self.next(now, service, now + MAX_RESPONSE_LEAD)
     }
 
+    /// Returns `now`, or else 1 ms more than the service's previous time. A time that has reached `limit` is
+    /// repeated.
     fn next(&mut self, now: Millis, service: &ServiceKey, limit: Millis) -> Millis {
-        // Another thread may have read the clock later, and been here first.
+        // Another thread may have read the clock later and still arrived here first. Times must not go back.
         let now = now.max(self.pruned_at);
         if std::mem::replace(&mut self.pruned_at, now) < now {
             self.latest.retain(|_, time| *time >= now);

@@ -1,4 +1,12 @@
-//! Immutable snapshots of a service.
+//! The immutable state of one service, which queries and pushes read without a lock.
+//!
+//! The naming state publishes a new [`ServiceSnapshot`] after each change of a service. A snapshot has every
+//! instance with its actual health, including the instances that callers do not get. This file defines the
+//! data and its simple accessors, and `copies.rs` has the part for other sites.
+//!
+//! The methods that decide what a caller gets are in `lists/calls.rs` and `lists/fallback.rs`.
+//! `Naming::publish_snapshot` fills a snapshot, from the list that `lists/draft.rs` maintains. A new field
+//! that few services need belongs in `RareNotes`.
 
 pub(in crate::naming) mod copies;
 
@@ -18,37 +26,43 @@ use std::sync::{Arc, OnceLock};
 /// A service at one point in time.
 #[derive(Debug, PartialEq)]
 pub struct ServiceSnapshot {
-    /// The service.
+    /// The name of the service.
     pub key: ServiceKey,
-    /// Whether it holds ephemeral instances.
+    /// Whether the service holds ephemeral instances, rather than persistent instances.
     pub ephemeral: bool,
-    /// Increases with every change of this node's registry.
+    /// The revision of this node's registry when the snapshot was built. It increases with every change of
+    /// any service.
     pub revision: u64,
-    /// Stored metadata. Without it, the selector and the protection threshold do not apply (N111).
+    /// The stored metadata of the service. Without metadata, the service has no selector and no protection
+    /// threshold of its own (N111).
     pub metadata: Option<Arc<ServiceMetadata>>,
-    /// The instances with their actual health.
+    /// The instances of this site, with their actual health.
     pub instances: InstanceList,
-    /// The effects of its checks other than on health.
+    /// The other inputs of queries: the recorded primary, the imported instances and the copies from other
+    /// sites.
     pub checks: CheckNotes,
 }
 
-/// The instances that are not shown with their actual health; see [`super::calls`].
+/// The instances that clients see with another health than their actual health. [`super::calls`] computes
+/// them.
 #[derive(Clone, Debug)]
 pub(in crate::naming) struct Substitutes {
-    /// Healthy copies of the failing instances that have no replacement.
+    /// The failing instances that have no replacement, each marked as healthy.
     pub spared: InstanceList,
-    /// Unhealthy copies of the newcomers that a query for all service clusters leaves out.
+    /// The newcomers that a query for all service clusters leaves out, each marked as unhealthy.
     pub held_back: InstanceList,
-    /// The highest protection threshold of the instances' bindings.
+    /// The highest protection threshold among the bindings of the instances; 0 if no binding has a threshold.
     pub bound_threshold: f32,
 }
 
-/// The effects of a service's checks other than on health, and the instances of other registries and sites.
+/// What a snapshot knows beyond its instances and metadata: the recorded primary, which instances are
+/// imported, and the copies from other sites.
 #[derive(Clone, Debug, Default)]
 pub struct CheckNotes {
-    /// A cache, which follows from the instances.
+    /// A cache that the first reader fills from the instances. It holds `None` if the service needs no
+    /// substitutes.
     pub(in crate::naming) substitutes: OnceLock<Option<Box<Substitutes>>>,
-    /// Boxed, because few services have any.
+    /// Boxed, because few services have any of these notes, and every service would pay for their size.
     rare: Option<Box<RareNotes>>,
 }
 
@@ -57,7 +71,9 @@ struct RareNotes {
     skips_batches: bool,
     is_withheld: bool,
     primary: Option<Arc<PrimaryRecord>>,
+    /// The imported instances that their source keeps listing.
     current_imports: InstanceList,
+    /// The imported instances that have a remaining time, for example because their source has omitted them.
     expiring_imports: InstanceList,
     fallback: Option<Fallback>,
     is_evacuated: bool,
@@ -74,7 +90,8 @@ impl CheckNotes {
         Self { substitutes: OnceLock::new(), rare }
     }
 
-    /// Adds the instances that a link lists: those that have no remaining time, and the others.
+    /// Records which instances are imported from another registry. The source keeps listing the `current`
+    /// instances, and the `expiring` instances have a remaining time.
     pub(in crate::naming) fn with_linked<'a>(
         mut self,
         current: impl Iterator<Item = &'a Arc<Instance>>,
@@ -90,7 +107,7 @@ impl CheckNotes {
         self
     }
 
-    /// Adds the instances of other sites, and whether an evacuation covers the service.
+    /// Adds the copies from other sites, and whether an evacuation covers the service.
     pub(in crate::naming) fn with_fallback(mut self, fallback: Option<Fallback>, is_evacuated: bool) -> Self {
         if fallback.is_some() || is_evacuated {
             let rare = self.rare.get_or_insert_default();
@@ -104,23 +121,25 @@ impl CheckNotes {
         self.rare.as_ref()?.fallback.as_ref()
     }
 
-    /// Returns whether an instance is listed by a link, and not registered here.
+    /// Returns whether `instance` has the address and service cluster of a listed imported instance.
     pub(in crate::naming) fn is_linked(&self, instance: &Instance) -> bool {
         self.is_current_import(instance)
             || self.rare.as_ref().is_some_and(|rare| rare.expiring_imports.get(instance.sort_key()).is_some())
     }
 
+    /// Returns whether `instance` is imported, and its source keeps listing it.
     pub(super) fn is_current_import(&self, instance: &Instance) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.current_imports.get(instance.sort_key()).is_some())
     }
 
-    /// Returns whether a check leaves out instances because they are registered in a batch, without having
-    /// been told to.
+    /// Returns whether a check skips instances that were registered in a batch, although its option `batches`
+    /// is not set at all.
     pub(in crate::naming) fn skips_batches(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.skips_batches)
     }
 }
 
+/// Ignores `substitutes`, which is only a cache.
 impl PartialEq for CheckNotes {
     fn eq(&self, other: &Self) -> bool {
         self.rare == other.rare
@@ -128,29 +147,34 @@ impl PartialEq for CheckNotes {
 }
 
 impl ServiceSnapshot {
-    /// Returns whether it lists ephemeral instances.
+    /// Returns whether the service is ephemeral and has at least one instance.
     pub fn has_ephemeral_instances(&self) -> bool {
         self.ephemeral && !self.instances.is_empty()
     }
 
-    /// Returns whether a member may serve it before it has caught up. Any other list, also an empty one,
-    /// depends on durable data.
+    /// Returns whether a member may serve this list before the member has caught up with the Raft log.
+    ///
+    /// Only a list of ephemeral instances without a recorded primary qualifies. An empty list does not,
+    /// because the missing log entries may register persistent instances.
     pub fn needs_no_durable_data(&self) -> bool {
         self.has_ephemeral_instances() && self.primary_record().is_none()
     }
 
-    /// Returns whether this member must not serve it yet. It has just started, and the primary may have been
-    /// replaced while no member could record that.
+    /// Returns whether this member must not serve the list yet, because it has to probe the service's servers
+    /// first.
+    ///
+    /// The member has just started, and the primary may have been replaced while no member could record that.
     pub fn is_withheld(&self) -> bool {
         self.checks.rare.as_ref().is_some_and(|rare| rare.is_withheld)
     }
 
-    /// Returns whether an evacuation covers it, whether or not its calls have somewhere to go.
+    /// Returns whether an evacuation covers the service, even if no other site can take its calls.
     pub fn is_evacuated(&self) -> bool {
         self.checks.rare.as_ref().is_some_and(|rare| rare.is_evacuated)
     }
 
-    /// Returns whether it declares a single primary, or its check implies one and has seen a replica.
+    /// Returns whether the service has one primary: its metadata declares that, or its check implies it and
+    /// has seen a replica.
     pub fn has_single_primary(&self) -> bool {
         self.metadata
             .as_ref()
@@ -158,17 +182,20 @@ impl ServiceSnapshot {
             || self.primary_record().is_some_and(|record| !record.is_dormant())
     }
 
-    /// Returns the record of its primary. It gets one as soon as it declares or implies a single primary.
+    /// Returns the record of the service's primary. A service gets a record as soon as it declares or implies
+    /// a single primary.
     pub fn primary_record(&self) -> Option<&PrimaryRecord> {
         self.checks.rare.as_ref()?.primary.as_deref()
     }
 
-    /// Returns whether none of its instances is [in service](Instance::is_in_service).
+    /// Returns whether no instance is [in service](Instance::is_in_service), which includes a service without
+    /// instances.
     pub fn is_out_of_service(&self) -> bool {
         !self.instances.iter().any(|instance| instance.is_in_service())
     }
 
-    /// Returns the declaration that it may be empty, if its metadata has one.
+    /// Returns the declaration of `muster service retire` that the service may be empty, if the metadata has
+    /// one.
     pub fn retirement(&self) -> Option<Retirement> {
         Retirement::of(&self.metadata.as_ref()?.metadata)
     }
@@ -185,8 +212,10 @@ impl ServiceSnapshot {
         }
     }
 
-    /// Returns the checks of the instances in `cluster`, in order of precedence; without instances, that of
-    /// a new one.
+    /// Returns the checks that the instances in `cluster` have, in order of precedence.
+    ///
+    /// There can be several, because a binding can select instances by their metadata. For a service cluster
+    /// without instances, returns the check that a new instance without metadata would get.
     pub fn checks_of(&self, rules: &CheckRules, cluster: &str) -> Vec<SelectedCheck> {
         let checks: Vec<_> = rules.candidates(&self.key, cluster, self.metadata.as_deref()).collect();
         if checks.len() == 1 {
@@ -201,7 +230,7 @@ impl ServiceSnapshot {
         checks.into_iter().enumerate().filter_map(|(at, check)| used.contains(&at).then_some(check)).collect()
     }
 
-    /// Returns the first of [`Self::checks_of`].
+    /// Returns the check in `cluster` that has the highest precedence; see [`Self::checks_of`].
     pub fn check_of(&self, rules: &CheckRules, cluster: &str) -> SelectedCheck {
         self.checks_of(rules, cluster).into_iter().next().unwrap_or_default()
     }
