@@ -1,13 +1,28 @@
-//! The instances that are [imported](super) from another registry, until their
-//! providers move over.
+//! Stores the instances that are imported from another registry, and decides when each is listed, hidden or
+//! dropped.
 //!
-//! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
-//! extends. An imported instance whose provider has registered here is kept but hidden, so that it does not
-//! come back when the provider deregisters while the source still lists it.
+//! During a migration, a *link* reads the *source*, usually a Nacos, and sends each service's instances here
+//! again and again. Each such *refresh* extends their lifetime. So callers here reach the providers that have
+//! yet to move.
 //!
-//! In a two-way link, providers also move to the source. An imported instance is then hidden only while it
-//! may be a leftover, and a provider whose connection ends becomes an imported instance until the source has
-//! had time to list it.
+//! The [`ProviderLocation`] of an imported instance says where its provider is registered:
+//!
+//! - `Remote`: in the source. The instance is listed.
+//! - `Moved`: here. The instance is kept, but hidden. For example, 10.0.0.2:8080 registers here at 10:00:00
+//!   and deregisters at 10:00:10, while Nacos still lists its old registration. That *leftover* must not
+//!   bring the address back.
+//! - `Expired`: nowhere, since it has left the source. The instance is hidden, and kept for a while so that a
+//!   restarted provider can inherit its operators' values; see `inheritance.rs`.
+//!
+//! In a *two-way* link, providers also move to the source. An instance is then hidden only while it may be a
+//! leftover, and there are two more locations:
+//!
+//! - `Shared`: in both registries. The imported instance shows when the registration here ends.
+//! - `Departed`: nowhere, since its connection here has ended. The instance stays listed until the source has
+//!   had time to list it.
+//!
+//! The methods of `Naming` that call this file are in [`last_known`](super::last_known). `source.rs` extends
+//! lifetimes while no refresh arrives. The link itself is in the crate `import`.
 
 use super::source::SILENT_AFTER;
 use crate::base::hash::HashSet;
@@ -27,48 +42,60 @@ use std::sync::Arc;
 const MAX_BYTES: usize = 256 << 20;
 /// Estimated size of an imported instance or a service, without its text.
 const ENTRY_BYTES: usize = 256;
-/// If the source still lists a provider this long after it was last registered here, it has moved back.
+/// In a one-way link, the time for which a provider's imported instance stays hidden after the provider was
+/// last registered here.
+///
+/// If the source still lists the provider then, the provider has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
-/// The time for which a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of
+/// In a two-way link, the time for which a provider's imported instance stays hidden after the provider has
+/// moved here.
+///
+/// A running Nacos shows a provider as healthy for this long after it has left: the heartbeat timeout of
 /// 15 s, the check interval of 5 s, and a margin.
 const LEFTOVER_FOR: Millis = Millis::from_secs(25);
-/// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.
+/// If an instance's weight or flag changed within this time before its provider left the source, the change
+/// is taken for a part of the provider's shutdown, and is not inherited.
+///
 /// Source: the default grace period of a Kubernetes pod.
 const SHUTDOWN_WINDOW: Millis = Millis::from_secs(30);
-/// The same for a provider that stayed away until its imported instance expired.
-/// That one has surely restarted, perhaps after draining itself for long.
+/// Replaces [`SHUTDOWN_WINDOW`] for a provider that stayed away until its imported instance expired. Such a
+/// provider has surely restarted, perhaps after draining itself for a long time.
 const RESTART_WINDOW: Millis = Millis::from_secs(300);
 
-/// Expiry times of imported instances.
+/// How long imported instances last. The link sends these values with each refresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportLifetime {
-    /// After the last refresh.
+    /// The lifetime of an instance after the latest refresh that lists it.
     pub ttl: Millis,
-    /// After a refresh that omits them. A provider leaves the source before it registers here.
+    /// The remaining lifetime of an instance once a refresh omits it. A moving provider leaves the source
+    /// before it registers here, and must stay listed in between.
     pub grace: Millis,
     /// Whether providers also move to the source.
     #[serde(default)]
     pub two_way: bool,
 }
 
-/// The context of a refresh.
+/// The inputs of a refresh, apart from the instances.
 pub(in crate::naming) struct Listing<'a> {
+    /// The name that the link gives its source.
     pub source: Option<ArcStr>,
     pub lifetime: ImportLifetime,
-    /// The addresses that are registered here.
+    /// The addresses that clients have registered here in this service.
     pub registered: HashSet<(&'a str, u16)>,
-    /// The omission of an imported instance that was last listed before this time means nothing yet.
+    /// When the source returned from a silence, if providers may still have to register there again. A
+    /// refresh that lacks an instance from before this time does not count as omitting it.
     pub refilling_since: Option<Millis>,
 }
 
-/// The imported instances of a service after a refresh.
+/// The state of a service's imported instances after a refresh.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ImportSummary {
-    /// Imported instances that are listed.
+    /// Number of imported instances that are listed.
     pub listed: usize,
-    /// Imported instances that are hidden because their providers have registered here.
+    /// Number of imported instances that are hidden because their providers have registered here.
     pub moved: usize,
-    /// Whether the refresh added, changed or omitted a listed instance.
+    /// Whether the refresh added, changed or omitted a listed instance, so that the service needs a new
+    /// snapshot.
     pub changed: bool,
 }
 
@@ -84,24 +111,27 @@ pub enum InstanceImportError {
     Full,
 }
 
+/// One instance of the source, with the times that decide whether it is listed.
 #[derive(Clone, Debug)]
 pub(in crate::naming) struct ImportedInstance {
     pub instance: Arc<Instance>,
     /// The name that the link gave its source.
     pub source: Option<ArcStr>,
-    /// When the source last listed it.
+    /// When a refresh last listed the instance.
     pub listed_at: Millis,
-    /// Whether that is known to be [`SILENT_AFTER`] ago.
+    /// Whether [`ImportedInstances::expire`] has found that `listed_at` is at least [`SILENT_AFTER`] ago.
     is_stale: bool,
     pub expires: Millis,
     pub location: ProviderLocation,
-    /// When it last became [`ProviderLocation::Moved`] or, in a one-way link, was last known to
-    /// be registered here.
+    /// When `location` last became [`ProviderLocation::Moved`]. In a one-way link, it is renewed whenever the
+    /// provider is seen to be registered here.
     moved: Millis,
-    /// Since when the source no longer lists it.
+    /// When a refresh first omitted the instance. `None` while the source lists it.
     pub omitted: Option<Millis>,
-    /// [`RESTART_WINDOW`] after the source last changed its weight or flag.
-    /// The change itself may precede this node's clock.
+    /// [`RESTART_WINDOW`] after the source last changed the instance's weight or flag `enabled`.
+    ///
+    /// The time of the change itself is not stored, because another member may report a change from before
+    /// the start of this node's clock.
     recent_until: Option<Millis>,
 }
 
@@ -120,18 +150,18 @@ impl ImportedInstance {
         }
     }
 
-    /// Returns whether its provider was registered with the source, and only there, when that
-    /// was last listed.
+    /// Returns whether the provider was registered in the source, and only there, as of the latest refresh.
     pub(in crate::naming) fn is_at_source(&self) -> bool {
         self.location == ProviderLocation::Remote && self.omitted.is_none()
     }
 
-    /// Returns whether its provider is at the source, which keeps listing it.
+    /// Returns whether the provider is at the source, and refreshes keep arriving. Such an instance has no
+    /// remaining time.
     fn is_current(&self) -> bool {
         self.is_at_source() && !self.is_stale
     }
 
-    /// Returns when it expires, or stops being current.
+    /// Returns when the instance next needs a timer: when it expires, or stops being current.
     fn next_change(&self) -> Millis {
         if self.is_current() { self.expires.min(self.listed_at + SILENT_AFTER) } else { self.expires }
     }
@@ -140,14 +170,16 @@ impl ImportedInstance {
         !matches!(self.location, ProviderLocation::Moved | ProviderLocation::Expired)
     }
 
-    /// Returns `recent_until` for the case that the source now lists `instance`.
+    /// Returns the value of `recent_until` after a refresh that lists this address as `instance`.
     fn recent_until_for(&self, instance: &Instance, now: Millis) -> Option<Millis> {
         let is_same = (self.instance.enabled, self.instance.weight) == (instance.enabled, instance.weight);
         if is_same { self.recent_until } else { Some(now + RESTART_WINDOW) }
     }
 
-    /// Returns the imported instance for another member's record.
-    /// One that a refresh has already brought only gains the last change.
+    /// Returns the imported instance for a `record` that another member has sent to this starting member.
+    ///
+    /// If a refresh has already brought the instance, that `known` instance stays. It gains only the time of
+    /// the last change of its weight or flag, which this member has not seen.
     fn restored(known: Option<Self>, record: ImportedRecord, now: Millis) -> Self {
         let ImportedRecord { instance, remaining, location, is_omitted, recent_for, source, age } = record;
         let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
@@ -163,7 +195,10 @@ impl ImportedInstance {
         Self { recent_until: known.recent_until.max(sent.recent_until_for(&known.instance, now)), ..known }
     }
 
-    /// Returns the imported instance for an instance that the source lists.
+    /// Returns the imported instance after a refresh that lists `instance`.
+    ///
+    /// `known` is the imported instance before the refresh, and `is_registered` says whether a client has
+    /// registered the address here.
     fn refreshed(
         known: Option<&Self>,
         instance: Instance,
@@ -171,6 +206,9 @@ impl ImportedInstance {
         lifetime: ImportLifetime,
         now: Millis,
     ) -> Self {
+        // After a provider has moved here, the source's entry may be a leftover of its old registration, and
+        // stays hidden. In a two-way link, an entry that the source has omitted and lists again is a new
+        // registration.
         let moved = known.filter(|known| known.location == ProviderLocation::Moved);
         let leftover = moved.filter(|known| {
             if lifetime.two_way {
@@ -194,7 +232,7 @@ impl ImportedInstance {
     }
 }
 
-/// IP address, port and service cluster.
+/// Identifies an instance within its service: IP address, port and service cluster.
 pub(in crate::naming) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 
 pub(in crate::naming) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
@@ -203,19 +241,26 @@ pub(in crate::naming) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
 
 type ImportedMap = BTreeMap<OwnedInstanceKey, ImportedInstance>;
 
-/// A two-way link that covers a service.
+/// The two-way link that covers a service.
 #[derive(Clone, Copy, Debug)]
 struct Link {
+    /// When the service stops counting as linked, unless a refresh or a silence of the source renews the
+    /// link.
     expires: Millis,
+    /// The link's [`ImportLifetime::grace`].
     grace: Millis,
 }
 
+/// The imported instances of one service.
 #[derive(Debug)]
 pub(in crate::naming) struct ServiceImports {
     imported: ImportedMap,
     link: Option<Link>,
+    /// The number of instances in `imported` that are not hidden.
     listed: usize,
+    /// The service's estimated size, which counts towards [`MAX_BYTES`].
     bytes: usize,
+    /// The time of the service's entry in `ImportedInstances::expiries`.
     next_expiry: Millis,
 }
 
@@ -223,6 +268,7 @@ pub(in crate::naming) struct ServiceImports {
 #[derive(Debug, Default)]
 pub(in crate::naming) struct ImportedInstances {
     services: BTreeMap<ServiceKey, ServiceImports>,
+    /// When each service next needs [`Self::expire`].
     expiries: BTreeSet<(Millis, ServiceKey)>,
     bytes: usize,
 }
@@ -243,6 +289,7 @@ fn size(service: &ServiceKey, imported: &ImportedMap) -> usize {
 }
 
 impl ImportedInstances {
+    /// Returns the number of listed imported instances in all services.
     pub(in crate::naming) fn count(&self) -> usize {
         self.services.values().map(|service| service.listed).sum()
     }
@@ -252,7 +299,7 @@ impl ImportedInstances {
         self.services.get(service).is_some_and(|service| service.listed > 0)
     }
 
-    /// Returns whether an imported instance is listed for `instance`.
+    /// Returns whether an imported instance is listed with the address and service cluster of `instance`.
     pub(in crate::naming) fn lists(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let import = self.services.get(service).and_then(|all| all.imported.get(&instance_key(instance)));
         import.is_some_and(ImportedInstance::is_listed)
@@ -266,25 +313,29 @@ impl ImportedInstances {
         self.listed(service).map(|import| &import.instance)
     }
 
-    /// Returns the imported instances that have no remaining time.
+    /// Returns the listed instances that the source keeps listing, and that have no remaining time.
     pub(in crate::naming) fn current(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).filter(|import| import.is_current()).map(|import| &import.instance)
     }
 
-    /// Returns the other listed instances.
+    /// Returns the listed instances that are not [current](Self::current).
     pub(in crate::naming) fn expiring(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service).filter(|import| !import.is_current()).map(|import| &import.instance)
     }
 
-    /// Returns the instances whose providers may be on their way to the source.
+    /// Returns the instances whose connection here has ended, and whose providers may be on their way to the
+    /// source.
     pub(in crate::naming) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.listed(service)
             .filter(|import| import.location == ProviderLocation::Departed)
             .map(|import| &import.instance)
     }
 
-    /// Returns what the source has for `registered`, if its provider comes from there and did
-    /// not drain itself.
+    /// Returns the imported instance from which `registered` may inherit operators' values.
+    ///
+    /// Returns `None` unless the provider comes from the source, and also if the provider seems to have
+    /// drained itself there. For example, 10.0.0.2:8080 is disabled at 10:00:00 and leaves Nacos at 10:00:10.
+    /// That looks like its own shutdown, and its next process must not stay disabled.
     pub(in crate::naming) fn predecessor(
         &self,
         service: &ServiceKey,
@@ -296,6 +347,8 @@ impl ImportedInstances {
             ProviderLocation::Expired => RESTART_WINDOW,
             ProviderLocation::Moved | ProviderLocation::Shared | ProviderLocation::Departed => return None,
         };
+        // `until` is the time of the change plus `RESTART_WINDOW`. So this tests whether the provider left
+        // less than `window` after the change.
         let has_drained_itself = import
             .omitted
             .zip(import.recent_until)
@@ -307,7 +360,12 @@ impl ImportedInstances {
         self.expiries.first().map(|(at, _)| *at)
     }
 
-    /// Makes `instances` the source's list of `service`.
+    /// Applies a refresh: `instances` are all that the source now lists for `service`.
+    ///
+    /// An instance that the refresh omits stays for at most the grace period.
+    ///
+    /// # Errors
+    /// Returns [`InstanceImportError::Full`], and changes nothing, if the result would exceed [`MAX_BYTES`].
     pub(in crate::naming) fn refresh(
         &mut self,
         now: Millis,
@@ -317,6 +375,8 @@ impl ImportedInstances {
     ) -> Result<ImportSummary, InstanceImportError> {
         let previous = self.services.get(service);
         let mut imported = previous.map(|previous| previous.imported.clone()).unwrap_or_default();
+        // First treat all known instances as omitted. The second loop replaces those that the source still
+        // lists.
         for import in imported.values_mut().filter(|import| import.location != ProviderLocation::Expired) {
             if import.is_at_source() && refilling_since.is_some_and(|since| import.listed_at < since) {
                 continue;
@@ -350,8 +410,10 @@ impl ImportedInstances {
         Ok(summary)
     }
 
-    /// Hides the imported instances at `ip:port`, and returns those that were listed. A shared imported
-    /// instance stays.
+    /// Hides the imported instances at `ip:port`, because a client has registered or deregistered that
+    /// address here. Returns the instances that were listed until now.
+    ///
+    /// A `Shared` instance stays listed, because its provider is also registered in the source.
     pub(in crate::naming) fn mark_moved(
         &mut self,
         now: Millis,
@@ -385,7 +447,11 @@ impl ImportedInstances {
         self.services.get(service).is_some_and(|service| service.link.is_some())
     }
 
-    /// Keeps an instance of a linked service listed for the grace period, after its connection has ended.
+    /// Keeps `instance` listed for the link's grace period after its connection has ended, because its
+    /// provider may be moving to the source.
+    ///
+    /// Does nothing if no two-way link covers the service, if an imported instance is already listed in its
+    /// place, or if [`MAX_BYTES`] would be exceeded.
     pub(in crate::naming) fn mark_departed(
         &mut self,
         now: Millis,
@@ -414,7 +480,10 @@ impl ImportedInstances {
         self.expiries.insert((service.next_expiry, key.clone()));
     }
 
-    /// Returns the imported instances of the services that follow `after`, for a member that starts.
+    /// Returns one page of imported instances for a member that is starting: those of the services that
+    /// follow `after`. Returns `None` if no service follows.
+    ///
+    /// Times are sent as durations, because each member has its own clock.
     pub(in crate::naming) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<ImportedPage> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.services.range::<ServiceKey, _>((start, Bound::Unbounded)).peekable();
@@ -443,7 +512,8 @@ impl ImportedInstances {
         (!services.is_empty()).then(|| ImportedPage { services, has_more: rest.peek().is_some() })
     }
 
-    /// Takes another member's imported instances of a service.
+    /// Adds the imported instances of one service from another member's page, unless that would exceed
+    /// [`MAX_BYTES`].
     pub(in crate::naming) fn restore(&mut self, now: Millis, records: ImportedService) {
         let ImportedService { service, imported: records, link } = records;
         let known = self.services.get(&service);
@@ -463,9 +533,15 @@ impl ImportedInstances {
         }
     }
 
-    /// Removes the expired imported instances, and returns the services whose lists changed. Those of the
-    /// source's providers are kept hidden for `retention`, as operators' values outlast a restart in either
-    /// registry. What a two-way link has not omitted lasts at least until `renewed_until`.
+    /// Handles the imported instances whose time is up, and returns the services whose lists have changed.
+    ///
+    /// - An instance that a two-way link has not omitted lasts at least until `renewed_until`; see
+    ///   `source.rs`.
+    /// - An instance that no refresh has listed for [`SILENT_AFTER`] stops being current.
+    /// - An expired `Remote` instance becomes `Expired`, and is kept hidden for `retention`. Operators'
+    ///   values outlast a provider's restart in either registry, and must also outlast a restart that moves
+    ///   it here.
+    /// - Any other expired instance is dropped.
     pub(in crate::naming) fn expire(
         &mut self,
         now: Millis,
@@ -505,6 +581,8 @@ impl ImportedInstances {
         Some(service)
     }
 
+    /// Stores the imported instances of a service that has no entry, and schedules its next expiry. A service
+    /// with neither instances nor a link gets no entry.
     fn insert(&mut self, key: &ServiceKey, imported: ImportedMap, link: Option<Link>) {
         let expiries =
             imported.values().map(ImportedInstance::next_change).chain(link.map(|link| link.expires));

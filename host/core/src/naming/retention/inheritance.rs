@@ -1,9 +1,18 @@
-//! Carries operators' values over from another registry, when a provider replaces its [imported
+//! Keeps the values that an operator has set in Nacos, when a provider moves here and replaces its [imported
 //! instance](super::imported).
 //!
-//! Nacos shows an instance only with its overrides applied. What differs between the imported instance and
-//! the registration is therefore an operator's, provided that both come from the same deployment, and that
-//! the provider has not chosen the value itself.
+//! For example, an operator has disabled 10.0.0.2:8080 in Nacos. The provider then registers here as enabled,
+//! because it knows nothing of that. Without this file, it would get calls again. Instead, `enabled=false`
+//! becomes an *override*: an operator's value that wins over the registration, and is stored in the
+//! instance's *overlay* row.
+//!
+//! Nacos shows an instance only with its overrides applied, so they must be inferred. What differs between
+//! the imported instance and the registration is taken for an operator's value, provided that both come from
+//! the same deployment, and that the provider has not chosen the value itself.
+//!
+//! To change which values are kept, see `difference` in this file. `ImportedInstances::predecessor` in
+//! `imported.rs` rules out a provider that has drained itself, and `naming/clean_up.rs` commits the
+//! overrides.
 
 use crate::base::ids::ServiceKey;
 use crate::model::instance::{Instance, Metadata, Overlay};
@@ -12,39 +21,43 @@ use crate::naming::overrides::OverlayKey;
 use crate::naming::overrides::operator_part;
 use std::sync::Arc;
 
-/// Prefix of the metadata keys that a node sets.
+/// Prefix of the metadata keys that Muster sets. They come from neither a deployment nor an operator.
 const OWN_PREFIX: &str = "muster.";
-/// Metadata keys that Dubbo sets anew at every start.
+/// Metadata keys that Dubbo sets anew at every start, so they differ even within one deployment.
 const PROCESS_KEYS: [&str; 2] = ["timestamp", "pid"];
 
-/// Overrides that this member applies, although they are not committed yet.
+/// Inherited overrides that this member already applies, although they are not committed yet.
 #[derive(Debug)]
 pub(in crate::naming) struct Inherited {
     values: Overlay,
-    /// The row as it is stored.
+    /// The overlay row as it is stored, without `values`. `None` if there is no row.
     pub committed: Option<Overlay>,
 }
 
-/// Returns the results of checks in `stored`, with the `inherited` overrides.
+/// Returns an overlay with the `inherited` overrides, and the results of health checks from `stored`.
 fn merged(stored: &Overlay, inherited: &Overlay) -> Overlay {
     let metadata = stored.metadata.iter().chain(inherited.metadata.iter()).collect();
     Overlay { metadata, facts: stored.facts.clone(), ..*inherited }
 }
 
-/// Returns the pairs that a deployment or an operator has set.
-/// An empty value may stand for a null that Nacos omits.
+/// Returns the metadata pairs that a deployment or an operator may have set.
+///
+/// Empty values are left out, because such a value may stand for a null that Nacos omits.
 fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
     metadata.iter().filter(|(key, value)| {
         !key.starts_with(OWN_PREFIX) && !PROCESS_KEYS.contains(key) && !value.is_empty()
     })
 }
 
-/// Returns the values of `import` that `registered` lacks.
-/// A provider that registers disabled, or with a weight other than the default, manages that value itself.
+/// Returns the values of `import` that `registered` lacks, as overrides.
+///
+/// A provider that registers as disabled, or with a weight other than the default of 1, manages that value
+/// itself. For example, an imported weight of 5 is kept if the provider registers weight 1, but not if it
+/// registers weight 3.
 ///
 /// # Errors
-/// Returns a registered key that the imported instance lacks or has another value for.
-/// The provider may have been redeployed, so any difference may be its own.
+/// Returns a metadata key of `registered` that `import` lacks or has another value for, such as `version`.
+/// The provider may have been redeployed, so any difference may be its own, and nothing is kept.
 fn difference<'a>(import: &Instance, registered: &'a Instance) -> Result<Overlay, &'a str> {
     if let Some((key, _)) =
         pairs(&registered.metadata).find(|(key, value)| import.metadata.get(key) != Some(value))
@@ -60,11 +73,13 @@ fn difference<'a>(import: &Instance, registered: &'a Instance) -> Result<Overlay
 }
 
 impl Naming {
-    /// Keeps what the imported instances of `instances` have in addition as overrides, unless an operator has
-    /// set some here. Call this before the instances are published.
+    /// Turns the operators' values of the imported instances that `instances` replace into overrides. Call
+    /// this before `instances` are published.
     ///
-    /// Every member applies them at once, so that a drained instance is never listed without them.
-    /// Each also proposes them. `is_direct` holds for the one that received the registration.
+    /// An instance that already has overrides here inherits nothing. Every member applies the inherited
+    /// overrides at once, so that an instance that was drained in Nacos is never listed without them. Every
+    /// member also proposes them. `is_direct` is true on the member that received the registration, and only
+    /// that member logs.
     pub(in crate::naming) fn inherit_overrides(
         &mut self,
         service: &ServiceKey,
@@ -110,7 +125,11 @@ impl Naming {
         }
     }
 
-    /// Returns a `committed` overlay with the inherited overrides, unless it has some of its own.
+    /// Returns the overlay to list after a commit: `committed` with the inherited overrides that still await
+    /// their own commit. Overrides in `committed` win over all inherited overrides.
+    ///
+    /// For example, a verdict that is committed first must not remove the inherited `enabled=false` from the
+    /// list.
     pub(in crate::naming) fn with_inherited(
         &self,
         key: &OverlayKey,
@@ -121,7 +140,10 @@ impl Naming {
         Some(inherited.map(|inherited| merged(&committed, &inherited.values)).unwrap_or(committed))
     }
 
-    /// Ends the wait for a commit, unless the `committed` overlay has only the results of checks.
+    /// Follows a commit of the overlay `key`.
+    ///
+    /// If `committed` has only the results of checks, the inherited overrides keep waiting for their commit.
+    /// If it has overrides, or the row is removed, they are forgotten.
     pub(in crate::naming) fn follow_inherited(&mut self, key: &OverlayKey, committed: Option<Overlay>) {
         match self.inherited.get_mut(key) {
             Some(inherited) if committed.as_ref().is_some_and(|one| operator_part(one).is_none()) => {

@@ -1,17 +1,32 @@
-//! Last-known instances from before a restart, [retained](super) until their
-//! providers register again.
+//! Lists the instances from before a restart until their providers register again.
 //!
-//! They are listed for the [restart hold](crate::naming::NamingOptions::restart_hold). No client owns them,
-//! they are not replicated, and they do not count as registered. Their check can fail them. A registration
-//! replaces the matching instance and a deregistration removes it. The rest are removed when the hold ends,
-//! and subscribers are notified.
+//! A node saves its instance lists to disk, and lists those *saved* instances for the [restart
+//! hold](crate::naming::NamingOptions::restart_hold) after its next start. For example, the node starts at
+//! 10:00:00 with 10.0.0.2:8080 and 10.0.0.3:8080. The first provider registers at 10:00:04, which replaces
+//! its saved instance. The second provider has died, so its instance is removed at 10:01:00, and subscribers
+//! get a push.
 //!
-//! A member restores them only if its initial load brings no data that were complete after they were saved,
-//! as when all members restart together, and discards them if a later load does. A deregistration removes one
-//! only on the member that receives it. Such a member also borrows the instances that others saved later, and
-//! lists them no longer than those do.
+//! No client owns a saved instance. It is not replicated, and does not count as registered. Its check can
+//! fail it. A deregistration removes it, but only on the member that receives the request.
 //!
-//! [Imported instances](super::imported) are listed in the same way, but have their own lifetime.
+//! # In a cluster
+//!
+//! A member usually loads the current instances from another member, whose complete data *supersede* the
+//! saved lists. So it restores its saved lists only if its initial load brings no data that were complete
+//! after the save, as when all members restart together. It discards them if a later load brings such data.
+//!
+//! Such a member also *borrows* the instances that other members saved later. For example, if member A
+//! stopped at 09:50 and member B at 09:55, only B knows the providers of those five minutes. A lists them no
+//! longer than B does. `naming/distro/borrow.rs` has that exchange.
+//!
+//! # Imported instances
+//!
+//! The *last-known* instances are the saved instances and the [imported instances](super::imported). Both are
+//! listed in the same way, so the methods of `Naming` for both are here. The lifetime of an imported instance
+//! is decided in `imported.rs`.
+//!
+//! To change how long the hold lasts, see `hold.rs` and `returns.rs`. `host/registry/src/last_known/` reads
+//! and writes the saved lists.
 
 use super::imported::{
     ImportLifetime, ImportSummary, ImportedInstances, InstanceImportError, Listing, OwnedInstanceKey,
@@ -30,7 +45,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Maximum number of removed addresses that are remembered. A member that has seen more borrows nothing.
+/// Maximum number of removed addresses that are remembered. At the limit, the member borrows nothing more,
+/// because it could no longer tell which addresses must stay out.
 const MAX_REMOVED: usize = 65_536;
 
 type Lists = Vec<(ServiceKey, Vec<Arc<Instance>>)>;
@@ -39,30 +55,35 @@ type Lists = Vec<(ServiceKey, Vec<Arc<Instance>>)>;
 #[derive(Debug, Default)]
 struct SavedLists {
     services: BTreeMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
-    /// Number of those that were removed because they had not registered again.
+    /// Number of instances that were removed because their providers had not registered again, for the log.
     discarded: usize,
+    /// When the lists were saved, on this node's clock.
     saved_at: Millis,
 }
 
-/// Last-known instances by service.
+/// The instances that are listed without a publication: saved by this node, borrowed from other members, or
+/// imported.
 #[derive(Debug, Default)]
 pub(in crate::naming) struct LastKnownInstances {
-    /// Those that this node saved. Empty after the restart hold.
+    /// The instances that this node saved. Empty after the restart hold.
     own: SavedLists,
-    /// Whether `own` has been read, or is not needed.
+    /// Whether `own` has been read from disk, or is not needed.
     pub(in crate::naming) is_restored: bool,
-    /// Those that other members saved, and that are not in `own`.
+    /// The instances that other members saved, and that are not in `own`.
     borrowed: SavedLists,
-    /// When the first of those members stops listing them.
+    /// When the borrowed instances are discarded: when the first of their members stops listing them.
     borrowed_until: Millis,
-    /// When the newest lists were saved that have been borrowed to their end.
+    /// The save time of the newest lists whose last page has been borrowed.
     borrowed_all_at: Millis,
-    /// The addresses that were removed since the start, which are not borrowed.
+    /// The addresses that were removed since this member's start. They are not borrowed, because the other
+    /// member's saved lists may still have them.
     removed: HashSet<(ServiceKey, ArcStr, u16)>,
-    /// Another member has sent all data up to this time.
+    /// Another member has sent complete data up to this time, so lists that were saved earlier are obsolete.
     superseded_until: Millis,
-    /// The services with saved instances whose check may have changed. A new member borrows instances before
-    /// it has the check bindings.
+    /// The services with saved instances whose check may have changed.
+    ///
+    /// For example, a new member borrows instances before it has the check bindings, and would otherwise list
+    /// the instances that a binding holds back.
     to_review: BTreeSet<ServiceKey>,
     pub(in crate::naming) imported: ImportedInstances,
 }
@@ -72,18 +93,20 @@ impl LastKnownInstances {
         lists.saved_at < self.superseded_until
     }
 
-    /// Returns when the own and the borrowed instances are discarded.
+    /// Returns when the own instances and the borrowed instances are discarded, in that order. Superseded
+    /// lists are due at once.
     fn ends(&self, hold_end: Millis) -> [Millis; 2] {
         [(&self.own, hold_end), (&self.borrowed, self.borrowed_until)]
             .map(|(lists, end)| if self.is_superseded(lists) { JOB_IN_PROGRESS } else { end })
     }
 
+    /// Returns when saved instances are next discarded, or `None` if there are none.
     pub(in crate::naming) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {
         let all = self.saved().into_iter().zip(self.ends(hold_end));
         all.filter(|(lists, _)| !lists.services.is_empty()).map(|(_, end)| end).min()
     }
 
-    /// Notes that the checks of the `affected` services may have changed.
+    /// Notes that the checks of the `affected` services may have changed, for [`Naming::review_last_known`].
     pub(in crate::naming) fn note_new_checks(&mut self, affected: impl Fn(&ServiceKey) -> bool) {
         let services = self.own.services.keys().chain(self.borrowed.services.keys());
         self.to_review.extend(services.filter(|service| affected(service)).cloned());
@@ -104,7 +127,8 @@ impl LastKnownInstances {
         [&mut self.own, &mut self.borrowed]
     }
 
-    /// Returns the time that the lists of another member must be newer than to add anything.
+    /// Returns the time up to which this member has the data. Another member's lists add something only if
+    /// they were saved later.
     pub(in crate::naming) fn known_until(&self) -> Millis {
         let borrowed = if self.borrowed.services.is_empty() { Millis(0) } else { self.borrowed_all_at };
         self.own.saved_at.max(self.superseded_until).max(borrowed)
@@ -114,7 +138,8 @@ impl LastKnownInstances {
         [&self.own, &self.borrowed]
     }
 
-    /// Returns the services with saved instances. One may occur twice.
+    /// Returns the services with saved instances. A service with both own and borrowed instances occurs
+    /// twice.
     pub(in crate::naming) fn saved_services(&self) -> impl Iterator<Item = &ServiceKey> {
         self.saved().into_iter().flat_map(|lists| lists.services.keys())
     }
@@ -124,7 +149,8 @@ impl LastKnownInstances {
             || self.imported.contains_service(service)
     }
 
-    /// Returns whether `instance` was saved by this or another member, and has not registered again.
+    /// Returns whether this or another member has saved `instance`, and its provider has not registered
+    /// again.
     pub(in crate::naming) fn is_saved(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let mut lists = self.saved().into_iter().filter_map(|lists| lists.services.get(service));
         lists.any(|all| all.contains_key(&instance_key(instance)))
@@ -141,8 +167,8 @@ impl LastKnownInstances {
         with_ends.flat_map(|(all, end)| all.into_iter().flat_map(BTreeMap::keys).map(move |key| (key, end)))
     }
 
-    /// Keeps the borrowed instances at least `until` then, as their members do when they see the
-    /// same client return.
+    /// Keeps the borrowed instances at least until `until`. Their members extend their own restart hold in
+    /// the same way when they see the same client return.
     pub(in crate::naming) fn keep_borrowed(&mut self, until: Millis) {
         self.borrowed_until = self.borrowed_until.max(until);
     }
@@ -152,6 +178,7 @@ impl LastKnownInstances {
         services.map(BTreeMap::len).sum::<usize>() + self.imported.count()
     }
 
+    /// Returns the listed imported instances of `service`, and then its saved instances.
     pub(in crate::naming) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.imported.instances(service).chain(self.saved_instances(service))
     }
@@ -176,7 +203,8 @@ impl LastKnownInstances {
         })
     }
 
-    /// Removes and returns the saved and imported instances that a registration replaces.
+    /// Removes the saved instances, and hides the imported instances, that `client` replaces by registering
+    /// `instances`. Returns both.
     pub(in crate::naming) fn remove_registered(
         &mut self,
         now: Millis,
@@ -192,8 +220,10 @@ impl LastKnownInstances {
         replaced
     }
 
-    /// Removes and returns the instances that `instance` replaces. An HTTP client has one instance per
-    /// address, so it matches any service cluster; a connection must match the cluster too.
+    /// Removes and returns the saved instances that `instance` replaces.
+    ///
+    /// An HTTP client has one instance per address, so it replaces that address in any service cluster. A
+    /// connection replaces it only in the same service cluster.
     fn take_registered(
         &mut self,
         client: &ClientId,
@@ -204,7 +234,8 @@ impl LastKnownInstances {
         self.take(service, &instance.ip, instance.port, cluster)
     }
 
-    /// Removes and returns the instances at `ip:port`, in one service cluster or in all.
+    /// Removes and returns the saved instances at `ip:port`: those in `cluster`, or with `None` those in any
+    /// service cluster.
     fn take(
         &mut self,
         service: &ServiceKey,
@@ -223,7 +254,8 @@ impl LastKnownInstances {
         self.imported.remove(service);
     }
 
-    /// Adds an instance that another member saved later, unless it has been removed here.
+    /// Adds an instance that another member saved later, in place of this node's differing version. An
+    /// address that this member has removed since its start stays out.
     fn borrow(&mut self, service: &ServiceKey, instance: Arc<Instance>) {
         let own = self.own.services.get(service).and_then(|all| all.get(&instance_key(&instance)));
         if own != Some(&instance)
@@ -259,8 +291,8 @@ impl SavedLists {
         taken
     }
 
-    /// Returns the instances of one message that follow `after`, and the key of the last one if there
-    /// may be more.
+    /// Returns as many of the instances that follow `after` as fit into one message. If the message is full,
+    /// also returns the key from which to continue.
     fn page(&self, after: Option<&LastKnownKey>) -> (Lists, Option<LastKnownKey>) {
         let start = after.map_or(Bound::Unbounded, |(service, _)| Bound::Included(service));
         let mut lists = Lists::new();
@@ -281,7 +313,7 @@ impl SavedLists {
         (lists, None)
     }
 
-    /// Removes and returns as many services as one step handles.
+    /// Removes and returns whole services, until they have [`MAX_STEP_ITEMS`] instances or none is left.
     fn take_batch(&mut self) -> Lists {
         let mut batch = Vec::new();
         let mut count = 0;
@@ -303,31 +335,34 @@ impl SavedLists {
 }
 
 impl Naming {
-    /// Returns the number of last-known instances, including imported instances.
+    /// Returns the number of last-known instances: the saved instances, and the listed imported instances.
     pub fn last_known_count(&self) -> usize {
         self.registry.last_known.count()
     }
 
-    /// Records when the last-known instances were saved.
+    /// Records when this node's lists were saved. Call this before [`Self::needs_last_known`], which compares
+    /// that time with the loaded data.
     pub fn set_last_known_time(&mut self, saved_at: Millis) {
         self.registry.last_known.own.saved_at = saved_at;
     }
 
-    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent
-    /// data that supersede them.
+    /// Returns whether this node's saved instances would be listed: the restart hold lasts, and no member has
+    /// sent data that supersede them.
     pub fn needs_last_known(&self, now: Millis) -> bool {
         let [own_end, _] = self.registry.last_known.ends(self.hold_end);
         now < own_end
     }
 
-    /// Records that another member has sent all data up to the time `until`.
+    /// Records that another member has sent complete data up to the time `until`, and starts to discard the
+    /// lists that were saved earlier.
     pub(in crate::naming) fn supersede_last_known(&mut self, now: Millis, until: Millis) {
         let known = &mut self.registry.last_known.superseded_until;
         *known = until.max(*known);
         self.discard_last_known(now);
     }
 
-    /// Lists last-known instances until they register again or the restart hold ends.
+    /// Lists this node's saved instances until their providers register again or the restart hold ends.
+    ///
     /// Call this after the initial load, and before the node serves.
     pub fn restore_last_known(
         &mut self,
@@ -346,24 +381,28 @@ impl Naming {
     }
 
     /// Records that all saved instances have been restored, or that none are needed.
-    /// A member may then borrow those of the others, until [`Naming::is_loaded`].
+    ///
+    /// A member may then borrow the instances that the other members have saved, until [`Naming::is_loaded`].
     pub fn finish_restore(&mut self, now: Millis) {
         let last_known = &mut self.registry.last_known;
         last_known.is_restored = true;
         if last_known.own.services.is_empty() {
-            // An empty file may only be that of an earlier start without data.
+            // An empty file may come from an earlier start without data. Its time must not keep this member
+            // from borrowing lists that were saved before it.
             last_known.own.saved_at = Millis(0);
         }
         self.borrow_from_next(now);
     }
 
-    /// Derives the details of saved instances from their current check, for as many as one step handles.
+    /// Updates the check records of the saved instances whose check may have changed. One call handles about
+    /// `MAX_STEP_ITEMS` instances, and leaves the rest for the next step.
     pub(in crate::naming) fn review_last_known(&mut self, now: Millis) {
         let mut handled = 0;
         while handled < MAX_STEP_ITEMS
             && let Some(service) = self.registry.last_known.to_review.pop_first()
         {
             handled += 1;
+            // The own lists, and then the borrowed lists.
             for index in 0..2 {
                 let saved = self.registry.last_known.saved()[index].services.get(&service);
                 let instances: Vec<_> = saved.into_iter().flat_map(BTreeMap::values).cloned().collect();
@@ -379,7 +418,8 @@ impl Naming {
         }
     }
 
-    /// Lists the instances of `service` that `add` adds, except those that are registered.
+    /// Lists the saved instances that `add` adds to `service`, except those whose providers have already
+    /// registered again. Does nothing if the service is persistent by now.
     fn add_last_known(
         &mut self,
         now: Millis,
@@ -401,7 +441,8 @@ impl Naming {
         self.mark_changed(service);
     }
 
-    /// Returns whether this member lists instances that it saved, or may still restore some.
+    /// Returns whether other members can borrow from this member: it lists instances that it has saved, or
+    /// may still restore some.
     pub(in crate::naming) fn offers_last_known(&self, now: Millis) -> bool {
         let last_known = &self.registry.last_known;
         if last_known.is_restored {
@@ -411,7 +452,10 @@ impl Naming {
         }
     }
 
-    /// Returns the page that another member has requested.
+    /// Returns the page of this node's saved instances that another member has requested.
+    ///
+    /// The page is empty if the lists are older than the requester wants. It is pending if this node has yet
+    /// to read them, and the requester then waits.
     pub(in crate::naming) fn last_known_page(&self, now: Millis, request: LastKnownRequest) -> LastKnownPage {
         let LastKnownInstances { own, is_restored, .. } = &self.registry.last_known;
         let age = now.since(own.saved_at);
@@ -427,7 +471,7 @@ impl Naming {
         LastKnownPage { after: request.after, is_pending, lists, next, age, remaining }
     }
 
-    /// Lists the instances that another member has sent.
+    /// Lists the saved instances that another member has sent, if this member still awaits providers.
     pub(in crate::naming) fn add_borrowed(&mut self, now: Millis, page: LastKnownPage) {
         let is_wanted = self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED;
         if !is_wanted || page.lists.is_empty() {
@@ -454,8 +498,10 @@ impl Naming {
         }
     }
 
-    /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that
-    /// has missed this, and so that other sites drop it.
+    /// Records that the instance at `ip:port` is gone.
+    ///
+    /// The address is then not borrowed from a member that has missed the removal, and other sites are told
+    /// to drop their copies.
     pub(in crate::naming) fn record_removal(
         &mut self,
         now: Millis,
@@ -469,8 +515,8 @@ impl Naming {
         }
     }
 
-    /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
-    /// being held.
+    /// Removes the saved instances, and hides the imported instances, at an address that a client has
+    /// deregistered. If the list becomes empty, the restart hold does not hold back its push.
     pub(in crate::naming) fn remove_last_known(
         &mut self,
         now: Millis,
@@ -489,8 +535,10 @@ impl Naming {
     }
 
     /// Lists the ephemeral `instances` that the registry `source` has for `service`, except those whose
-    /// providers have registered here. Imported instances of an earlier call that are not among them are
-    /// removed after the grace period.
+    /// providers have registered here.
+    ///
+    /// `instances` is the complete list. An instance of an earlier call that is not in it is removed after
+    /// the grace period of `lifetime`.
     ///
     /// # Errors
     /// Returns an [`InstanceImportError`] without changing anything.
@@ -516,7 +564,8 @@ impl Naming {
         let refilling_since = self.retention.source.refilling_since(now);
         let listing = Listing { source: source.map(ArcStr::from), lifetime, registered, refilling_since };
         let summary = last_known.imported.refresh(now, service, instances, listing)?;
-        // A last-known instance must not outlast its imported instance.
+        // The imported instance replaces a saved instance at its address. Otherwise the saved instance would
+        // stay listed after the source has dropped the address.
         for (ip, port) in addresses {
             last_known.take(service, &ip, port, None);
         }
@@ -526,7 +575,8 @@ impl Naming {
         Ok(summary)
     }
 
-    /// Lists the imported instances that another member has for a service.
+    /// Lists the imported instances of one service that another member has sent to this starting member, and
+    /// takes over the time of the source's latest listing.
     pub(in crate::naming) fn restore_imported(&mut self, now: Millis, records: ImportedService) {
         let service = records.service.clone();
         if records.link.is_some() {
@@ -541,8 +591,8 @@ impl Naming {
         }
     }
 
-    /// In a two-way link, keeps the instances of a connection that has ended listed for the grace period:
-    /// their provider may be moving to the other registry.
+    /// Keeps the instances of an ended connection listed for the link's grace period, if a two-way link
+    /// covers `service`. Their provider may be moving to the source, which lists it only a moment later.
     pub(in crate::naming) fn keep_departed(
         &mut self,
         now: Millis,
@@ -556,7 +606,8 @@ impl Naming {
         let published = entry.into_iter().flat_map(|entry| entry.instances());
         let registered: HashSet<_> = published.map(|instance| (&instance.ip, instance.port)).collect();
         for instance in instances.iter().filter(|one| !registered.contains(&(&one.ip, one.port))) {
-            // A newcomer that has never passed must not get calls by leaving.
+            // An imported instance is never probed or held back. So a newcomer that has never passed would
+            // start to get calls by leaving.
             if !instance.check.awaits_readiness() {
                 let departed = Instance { check: Default::default(), ..Instance::clone(instance) };
                 self.registry.last_known.imported.mark_departed(now, service, Arc::new(departed));
@@ -565,7 +616,7 @@ impl Naming {
         self.imported_changed(now, service);
     }
 
-    /// Hides the imported instance of an HTTP client that deregistered on another member.
+    /// Hides the imported instances at the address of an HTTP client that has deregistered at another member.
     pub(in crate::naming) fn withdraw_imported(
         &mut self,
         now: Millis,
@@ -583,17 +634,20 @@ impl Naming {
         }
     }
 
-    /// An imported service exists like any other, and its list is pushed even if it becomes empty during
-    /// the restart hold.
+    /// Schedules a new snapshot of `service` after its last-known instances have changed.
+    ///
+    /// The service then exists like any other, and counts as having had instances. So its list is pushed even
+    /// if it becomes empty during the restart hold.
     pub(in crate::naming) fn imported_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(service);
     }
 
-    /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has
-    /// replaced them, they are reported as lost. The kind of their clients is not stored, so the cause is
-    /// that they were not heard from.
+    /// Removes one batch of saved instances, if their time is up or complete data have superseded them.
+    ///
+    /// Unless they are superseded, the instances are reported as lost. The saved lists do not say whether a
+    /// client used gRPC or HTTP, so the reported cause is a missing heartbeat.
     pub(in crate::naming) fn discard_last_known(&mut self, now: Millis) {
         if !self.awaits_providers(now) {
             self.registry.last_known.removed = HashSet::default();

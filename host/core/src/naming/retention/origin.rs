@@ -1,4 +1,12 @@
-//! Says why an instance is listed, and for how much longer.
+//! Reports why an instance is listed, and for how much longer.
+//!
+//! An instance's *origin* is one of three. It is *registered* by a live client, *retained* while its lost
+//! client may return, or *imported* from another registry. Operators see the origin and the remaining time in
+//! `muster instance list`. A drain uses them too, because an instance that is about to be removed is no
+//! replacement.
+//!
+//! This file only reads deadlines. To change one, see `mod.rs` and `returns.rs` for ended connections,
+//! `last_known.rs` for saved instances, and `imported.rs` and `source.rs` for imported instances.
 
 use super::source::SILENT_AFTER;
 use crate::base::ids::{ClientId, ServiceKey};
@@ -51,7 +59,8 @@ impl InstanceOrigin {
     }
 }
 
-/// The origins of a service's instances. Registered ones take no memory.
+/// The origins of one service's instances. Only retained and imported instances have an entry, so registered
+/// instances take no memory.
 #[derive(Debug, Default)]
 pub struct Origins(BTreeMap<OwnedInstanceKey, InstanceOrigin>);
 
@@ -61,7 +70,8 @@ impl Origins {
         self.0.get(&instance_key(instance)).cloned().unwrap_or(InstanceOrigin::REGISTERED)
     }
 
-    /// Returns whether an instance is about to be removed, unless its client or its source returns.
+    /// Returns whether `instance` has a remaining time: it will be removed unless its client or its source
+    /// returns.
     pub fn is_departing(&self, instance: &Instance) -> bool {
         self.0.get(&instance_key(instance)).is_some_and(|origin| origin.remaining_millis.is_some())
     }
@@ -72,7 +82,8 @@ impl Naming {
     pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
         let last_known = &self.registry.last_known;
         let mut origins = BTreeMap::new();
-        // In rising order of precedence.
+        // One address can have several origins, so they are inserted in rising order of precedence: saved,
+        // imported, retained with the latest deadline last, and registered by a live client.
         for (key, until) in last_known.saved_until(service, self.hold_end) {
             origins.insert(key.clone(), InstanceOrigin::retained(now, until));
         }
@@ -95,7 +106,10 @@ impl Naming {
         Origins(origins)
     }
 
-    /// Returns until when a publication is retained, or `None` unless its connection is known to be lost.
+    /// Returns until when a publication is retained, or `None` if its connection is not known to be lost.
+    ///
+    /// The connection may have ended at this node, its member may be gone, or its member may have announced
+    /// the retention through Distro.
     pub(in crate::naming) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         if matches!(key.client, ClientId::Connection(_)) && self.is_retained(&key.client) {
             let end = self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace);
@@ -108,12 +122,15 @@ impl Naming {
         self.orphan_deadline(now, key).or_else(announced)
     }
 
+    /// Returns the origin of a listed imported instance. It has no remaining time while the source keeps
+    /// listing it.
     fn origin_of_import(
         &self,
         now: Millis,
         service: &ServiceKey,
         import: &ImportedInstance,
     ) -> InstanceOrigin {
+        // This provider was registered here, not in the source, and its connection has ended.
         if import.location == ProviderLocation::Departed {
             return InstanceOrigin::retained(now, import.expires);
         }

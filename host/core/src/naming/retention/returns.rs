@@ -1,8 +1,13 @@
-//! Extends the wait for clients while they are still returning.
+//! Extends the wait for lost clients while other clients are still returning.
 //!
-//! Thousands of clients take longer than the [reconnect grace](crate::naming::NamingOptions::reconnect_grace)
-//! or the [restart hold](crate::naming::NamingOptions::restart_hold) to register again. So neither ends until
-//! no client has returned for a third of its length.
+//! A client *returns* when it registers the address of a retained or saved instance again. Thousands of
+//! clients can take longer for that than the [reconnect grace](crate::naming::NamingOptions::reconnect_grace)
+//! or the [restart hold](crate::naming::NamingOptions::restart_hold), and the last providers would be removed
+//! although they work. So neither wait ends until no client has returned for a third of its length. For
+//! example, with a restart hold of 60 s, a provider that returns after 55 s extends the hold to 75 s.
+//!
+//! The waits themselves are in `mod.rs` for ended connections, and in `hold.rs` and `last_known.rs` for a
+//! restart.
 
 use crate::base::ids::ServiceKey;
 use crate::base::time::Millis;
@@ -12,17 +17,20 @@ use crate::naming::Naming;
 use crate::naming::last_contact::{ContactSource, LastContact};
 use std::sync::Arc;
 
-/// Maximum extension of a reconnect grace, which a client that keeps being retained would otherwise extend
-/// forever. The restart hold needs none, because a last-known instance is replaced only once.
+/// Maximum extension of a reconnect grace. Without a limit, a client that keeps being retained and returning
+/// would extend the grace of all other clients forever.
+///
+/// The restart hold needs no limit, because each saved instance is replaced only once.
 const MAX_GRACE_EXTENSION: Millis = Millis::from_secs(600);
 
-/// Returns the time without a return after which a wait of this `length` may end.
+/// Returns for how long after the latest return a wait of this `length` continues.
 fn patience(length: Millis) -> Millis {
     Millis(length.0 / 3)
 }
 
 impl Naming {
-    /// Records whether a new publication, which is about to be added, is that of a client that was awaited.
+    /// Extends the restart hold or the reconnect grace if `instances` are the new registration of an awaited
+    /// client. Call this before the publication is added. Its first instance decides.
     pub(in crate::naming) fn record_return(
         &mut self,
         now: Millis,
@@ -40,7 +48,8 @@ impl Naming {
             return;
         }
         for client in self.connections_at(service, &instance.ip, instance.port) {
-            // It counts once, however often a provider that keeps crashing registers its address.
+            // A retained publication counts as returned only once. Otherwise a provider that keeps crashing
+            // would extend the grace each time that it registers its address.
             if self.retained_until(now, &PublicationKey::new(&client, service)).is_some()
                 && let Some(retained) = self.registry.publication(&client, service)
                 && retained.beat.source() != ContactSource::Returned
@@ -51,7 +60,8 @@ impl Naming {
         }
     }
 
-    /// Returns when a reconnect grace that is due to end at `due` does end, unless more clients return.
+    /// Returns the actual end of a reconnect grace that would end at `due` without an extension. Further
+    /// returns can postpone it again.
     pub(in crate::naming) fn grace_end(&self, due: Millis) -> Millis {
         self.retention.returning_until.clamp(due, due + MAX_GRACE_EXTENSION)
     }
