@@ -1,4 +1,17 @@
-//! Health checks that are bound to a scope of services, and stored for the cluster.
+//! Bindings: health checks that apply to a whole scope of services, and are stored in the cluster.
+//!
+//! For example, `muster check bind` can give an HTTP check to every service `orders-*` in the namespace
+//! `prod`, including services that register later.
+//!
+//! - A [`BindingScope`] says which instances a binding covers. It also identifies the binding.
+//! - A [`BoundCheck`] is the check with its options.
+//! - A [`StoredBinding`] is the durable row. It has the previous check for an undo, and the *revision*, which
+//!   increases when earlier verdicts no longer apply.
+//! - A [`CheckBinding`] is that row, prepared for matching instances.
+//!
+//! The order among bindings is `CheckBinding::precedence` in this file. To change how a binding competes with
+//! the rules of the settings, or with a service cluster's own check, see `CheckRules::candidates` in
+//! `health.rs`. The routes are in `host/registry/src/http/v3/bindings.rs`.
 
 use crate::base::scope::{Names, Scope};
 use crate::base::wildcard::WildcardPattern;
@@ -13,12 +26,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximum number of bindings, including removed ones that can be restored.
-/// Each registration is compared with all.
+/// Maximum number of bindings, including removed bindings that can be restored. The limit exists because each
+/// registration is compared with all bindings.
 pub const MAX_CHECK_BINDINGS: usize = 256;
-/// The name that matches everything.
+/// The pattern that matches every name.
 pub const ANY: &str = "*";
-/// Stands for the revision in the failures of a binding that may empty a service.
+/// Recorded with a failure in place of the check's revision, if the binding has `--allow-empty`. The instance
+/// is then hidden even without a replacement; see `naming/lists/calls.rs`.
 pub(crate) const ALLOW_EMPTY_STAMP: &str = "allow-empty";
 /// Maximum number of metadata keys that a binding selects by.
 const MAX_CONDITIONS: usize = 8;
@@ -41,7 +55,7 @@ pub enum InstanceKinds {
 }
 
 impl InstanceKinds {
-    /// Returns its name in requests and files.
+    /// Returns the name of this value in requests and files.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ephemeral => "ephemeral",
@@ -50,7 +64,7 @@ impl InstanceKinds {
         }
     }
 
-    /// Returns whether it includes ephemeral instances, or else persistent ones.
+    /// Returns whether these kinds include an instance whose flag is `ephemeral`.
     pub fn includes(self, ephemeral: bool) -> bool {
         self == Self::All || (self == Self::Ephemeral) == ephemeral
     }
@@ -93,25 +107,25 @@ fn any() -> String {
     ANY.into()
 }
 
-/// Why a scope was rejected.
+/// Why a [`BindingScope`] was rejected. A text field names the invalid part, such as `group`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidScope {
-    /// An empty part.
+    /// The part is empty.
     #[error("{0}: must not be empty; * matches every name")]
     Empty(&'static str),
-    /// A part with more than this number of bytes.
+    /// The part has more than this number of bytes.
     #[error("{0}: must have at most {1} bytes")]
     TooLong(&'static str, usize),
-    /// A list, or a name with its group.
+    /// The part is a list with commas, or a name with its group, as in `DEFAULT_GROUP@@orders`.
     #[error("{0}: must be one name, in which * is a wildcard")]
     Several(&'static str),
-    /// A part with a control character.
+    /// The part has a control character.
     #[error("{0}: must not contain control characters")]
     Control(&'static str),
-    /// A namespace that no ID can match.
+    /// No namespace ID can match the pattern.
     #[error("namespace: must be an ID, which has only ASCII letters, digits, - and _; * is a wildcard")]
     Namespace,
-    /// Too many or too long conditions.
+    /// There are too many metadata conditions, or a key or value is empty or too long.
     #[error(
         "match: must have at most {MAX_CONDITIONS} keys; keys and values must have 1 to \
          {MAX_NAME_BYTES} bytes"
@@ -120,7 +134,7 @@ pub enum InvalidScope {
 }
 
 impl BindingScope {
-    /// Covers the ephemeral instances of a namespace.
+    /// Returns the scope of all ephemeral instances in `namespace`.
     pub fn of_namespace(namespace: &str) -> Self {
         Self {
             namespace: namespace.to_owned(),
@@ -132,7 +146,8 @@ impl BindingScope {
         }
     }
 
-    /// Returns the parts that select service clusters, each with its name.
+    /// Returns the patterns for the namespace, group, service and service cluster, each with the name of its
+    /// field.
     pub fn names(&self) -> [(&'static str, &str); 4] {
         [
             ("namespace", &self.namespace),
@@ -142,14 +157,15 @@ impl BindingScope {
         ]
     }
 
-    /// Returns the key of its row.
+    /// Returns the key of the binding's row: a JSON array of all fields. Stored rows have this key, so its
+    /// format must not change.
     pub fn id(&self) -> String {
         let Self { namespace, group, service, cluster, metadata, instances } = self;
         serde_json::json!([namespace, group, service, cluster, Vec::from_iter(metadata), instances])
             .to_string()
     }
 
-    /// Returns the service clusters that it covers.
+    /// Returns the service clusters that the scope covers, without its conditions on single instances.
     pub fn clusters(&self) -> Scope {
         let [namespace, group, service, cluster] =
             self.names().map(|(_, name)| Names::patterns((name != ANY).then_some(name)));
@@ -182,7 +198,8 @@ impl BindingScope {
     }
 }
 
-/// Omits the defaults: `namespace=prod service=orders-* match:side=provider`.
+/// Formats the scope for operators, without the defaults:
+/// `namespace=prod service=orders-* match:side=provider`.
 impl fmt::Display for BindingScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "namespace={}", self.namespace)?;
@@ -199,31 +216,39 @@ impl fmt::Display for BindingScope {
     }
 }
 
-/// The check of a binding.
+/// The check that a binding applies, with its options.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BoundCheck {
     /// The checker, its port, and its [timing](crate::checks::check_timing).
     #[serde(flatten)]
     pub settings: ClusterSettings,
-    /// The metadata key that has the port to check. For an instance without it, `settings` decide.
+    /// The key in an instance's metadata that has the port to probe, such as a management port. For an
+    /// instance without a valid port there, `settings` decide.
     pub port_key: Option<String>,
-    /// Whether failures hide ephemeral instances even if none passes.
+    /// Whether failing ephemeral instances are hidden even if no instance passes, so that the list can become
+    /// empty.
     pub allow_empty: bool,
-    /// Whether it has [`Readiness::Full`]. If not, `settings` decide.
+    /// Whether the check has [`Readiness::Full`], as with `--readiness`. If not, `settings` decide about its
+    /// readiness.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub readiness: bool,
-    /// The protection threshold, 0 to 1, of those of its services whose own is not above 0.
+    /// The protection threshold, 0 to 1, for the covered services that have no threshold above 0 of their
+    /// own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protect_threshold: Option<f32>,
 }
 
 impl BoundCheck {
-    /// Returns how it treats newcomers.
+    /// Returns whether the check holds back new instances until their first pass, and with which timing.
     pub fn effective_readiness(&self) -> Readiness {
         if self.readiness { Readiness::Full } else { self.settings.readiness() }
     }
 
-    /// Sets its options to the requested ones, or else to those of the `stored` check that it replaces.
+    /// Sets the options `readiness` and `hide_failing`. An option that the request omits keeps its value from
+    /// the `stored` check that this check replaces.
+    ///
+    /// For example, a request that changes only the path keeps `--hide-failing=false`. The checker `NONE`
+    /// keeps no stored option.
     #[must_use]
     pub fn with_options(
         self,
@@ -243,26 +268,29 @@ impl BoundCheck {
         }
     }
 
+    /// Returns the parts that decide what a probe does. The timing and the options are not among them.
     fn probe(&self) -> (&CheckerSettings, Option<u16>, Option<&str>) {
         (&self.settings.checker, self.settings.port(), self.port_key.as_deref())
     }
 }
 
-/// The row of a binding.
+/// The durable row of a binding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StoredBinding {
     /// The instances that the binding covers.
     pub scope: BindingScope,
-    /// `None` if it was removed.
+    /// The current check. `None` if the binding was removed; the row stays so that an undo can restore it.
     pub check: Option<BoundCheck>,
-    /// The value of `check` before the last change.
+    /// The value of `check` before the last change, for an undo.
     pub previous: Option<BoundCheck>,
-    /// Increases whenever earlier verdicts say nothing about the new check.
+    /// Increases whenever earlier verdicts say nothing about the new check. For example, a new path or port
+    /// increases the revision, and a new interval does not.
     pub revision: u64,
 }
 
 impl StoredBinding {
-    /// Returns the row that replaces `stored` when `scope` gets `check`.
+    /// Returns the row that replaces `stored` when `scope` gets `check`. With `None` as the check, the
+    /// binding is removed.
     pub fn next(stored: Option<&Self>, scope: BindingScope, check: Option<BoundCheck>) -> Self {
         let previous = stored.and_then(|stored| stored.check.clone());
         let has_new_probe = previous.as_ref().map(BoundCheck::probe) != check.as_ref().map(BoundCheck::probe);
@@ -271,17 +299,20 @@ impl StoredBinding {
     }
 }
 
-/// A binding, prepared for matching.
+/// A stored binding, with its patterns compiled for matching instances.
 #[derive(Debug, PartialEq)]
 pub struct CheckBinding {
-    /// Its row.
+    /// The binding's row.
     pub stored: StoredBinding,
-    /// The service clusters that it covers.
+    /// The service clusters that the binding covers.
     pub clusters: Scope,
+    /// The metadata keys that an instance must have, each with the pattern of its value.
     conditions: Vec<(String, WildcardPattern)>,
-    /// Shared by all its services, since a script may be large.
+    /// The checker, shared by all covered services because a script may be large. `None` if the binding was
+    /// removed.
     pub(crate) checker: Option<Arc<CheckerSettings>>,
-    /// Identifies the binding and its revision in verdicts.
+    /// Identifies the binding and its revision in the check records of instances:
+    /// `<hash of the scope>.<revision>`.
     pub(crate) revision: ArcStr,
 }
 
@@ -299,7 +330,8 @@ impl CheckBinding {
         }
     }
 
-    /// Returns whether it selects an instance of a service cluster that it covers.
+    /// Returns whether `instance` has the kind and the metadata that the binding asks for. The caller must
+    /// already have matched its service cluster against `clusters`.
     pub(crate) fn selects(&self, instance: &Instance) -> bool {
         let holds = |(key, pattern): &(String, WildcardPattern)| {
             instance.metadata.get(key).is_some_and(|value| pattern.matches(value))
@@ -307,13 +339,18 @@ impl CheckBinding {
         self.stored.scope.instances.includes(instance.ephemeral) && self.conditions.iter().all(holds)
     }
 
-    /// Returns the port in the metadata of `instance`, if the binding asks for one and it is valid.
+    /// Returns the port in the metadata of `instance`. Returns `None` if the binding has no port key, or if
+    /// the instance has no valid port under that key.
     pub(crate) fn port_of(&self, instance: &Instance) -> Option<u16> {
         let key = self.stored.check.as_ref()?.port_key.as_ref()?;
         instance.metadata.get(key)?.trim().parse().ok().filter(|port| *port > 0)
     }
 
-    /// Orders bindings so that the one which wins is first.
+    /// Returns a key that sorts the winning binding first.
+    ///
+    /// The narrower scope wins, then the binding with more metadata conditions, then the binding with more
+    /// conditions without a wildcard. The scope itself breaks a tie, so that all members choose the same
+    /// binding.
     pub(crate) fn precedence(&self) -> impl Ord {
         let scope = &self.stored.scope;
         let exact = scope.metadata.values().filter(|value| !value.contains('*')).count();

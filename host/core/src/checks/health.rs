@@ -1,4 +1,21 @@
-//! Health check parameters, their resolution from rules, and the effect of verdicts.
+//! Chooses the health check of an instance, resolves its parameters from the settings, and counts its
+//! verdicts.
+//!
+//! A *rule* is a `[[health.rule]]` of the settings: a scope of services with some parameters, and perhaps the
+//! name of a check. A *binding* is stored in the cluster, and applies a check to a scope. A *profile* is the
+//! complete set of parameters for one service cluster. The file has three parts:
+//!
+//! 1. [`CheckRules::select`] chooses the check: that of the service cluster, or else that of the most
+//!    specific binding or rule, or else the default.
+//! 2. [`CheckRules::explain`] takes each parameter from the most specific rule that sets it, or else from
+//!    Nacos's switches or a default. For example, a rule for the service `orders` may set `rise`, while
+//!    `fall` comes from a rule for its namespace.
+//! 3. [`VerdictCounts`], [`majority_health`] and [`next_interval`] say when verdicts change an instance's
+//!    health, and how long to wait for the next probe.
+//!
+//! A check's own timing wins over the rules, and `check_profile.rs` adds it. To change what a binding
+//! selects, see `check_binding.rs`. The code that schedules probes and calls these functions is in
+//! `naming/checks/`.
 
 use crate::base::ids::ServiceKey;
 use crate::base::scope::Scope;
@@ -16,12 +33,15 @@ use std::sync::Arc;
 
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
-/// Default number of other members that confirm a failure. With five members, a majority then decides: two
-/// members that a firewall keeps from the servers hide no instance.
+/// Default number of other members that are asked to confirm a failure.
+///
+/// With five members, a majority then decides. So two members that a firewall keeps from the instances cannot
+/// hide them.
 pub const SECOND_OPINIONS: u32 = 4;
-/// Minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
+/// Default minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_CHECK_DELAY: Millis = Millis(2_000);
-/// Maximum random addition to the first delay, biased low. Source: Nacos `HealthCheckTaskV2`.
+/// Default maximum of the random addition to the first delay, which is biased low. Source: Nacos
+/// `HealthCheckTaskV2`.
 pub const FIRST_CHECK_SPREAD: Millis = Millis(5_000);
 
 /// The values of [`ParamOrigin::source`] for a parameter that neither a rule nor the check sets.
@@ -29,59 +49,66 @@ pub(crate) const SWITCHES: &str = "switches";
 pub(crate) const NACOS_DEFAULT: &str = "Nacos default";
 pub(crate) const MUSTER_DEFAULT: &str = "Muster default";
 
-/// Parameters that one rule sets. Unset ones are inherited from less specific rules.
+/// The parameters that one rule sets. A parameter that is `None` comes from a less specific rule, or has its
+/// default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CheckOverrides {
-    /// Name of the check to use unless one is set through the API.
+    /// The named check for the rule's scope. A service cluster's own check wins over it, and so does a
+    /// binding that is at least as specific.
     pub check: Option<String>,
     /// Consecutive passes that make an instance healthy.
     pub rise: Option<u32>,
-    /// Consecutive failures that make it unhealthy.
+    /// Consecutive failures that make an instance unhealthy.
     pub fall: Option<u32>,
-    /// Shortest interval.
+    /// Shortest interval between two probes.
     pub min_interval: Option<Millis>,
-    /// Longest interval.
+    /// Longest interval between two probes.
     pub max_interval: Option<Millis>,
-    /// Smoothing weight of the previous interval, 0 to 1.
+    /// Weight of the previous interval in [`next_interval`], 0 to 1.
     pub factor: Option<f64>,
     /// Timeout of a probe.
     pub timeout: Option<Millis>,
     /// Minimum delay before the first probe.
     pub first_delay: Option<Millis>,
-    /// Random addition to the first delay.
+    /// Maximum random addition to the first delay.
     pub first_spread: Option<Millis>,
-    /// Random addition to every interval, as a share of it, 0 to 1.
+    /// Random addition to every interval, as a share of the interval, 0 to 1.
     pub jitter: Option<f64>,
     /// Number of other members asked to confirm a failure.
     pub second_opinions: Option<u32>,
     /// Half-life of the flap penalty (see [`crate::verdicts::damping`]); 0 disables damping.
     pub flap_half_life: Option<Millis>,
-    /// Penalty at which an instance is suppressed.
+    /// Flap penalty at which an instance is suppressed.
     pub flap_suppress: Option<f64>,
-    /// Penalty below which it is released.
+    /// Flap penalty below which a suppressed instance is released.
     pub flap_reuse: Option<f64>,
 }
 
 /// A health check rule from the settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckRule {
-    /// Where the rule applies.
+    /// The services and service clusters that the rule applies to.
     pub scope: Scope,
-    /// Parameters that it sets.
+    /// The parameters that the rule sets.
     pub overrides: CheckOverrides,
 }
 
-/// Health check rules, the named checks that they bind, and the cluster's bindings.
+/// Everything that gives a check to many services at once: the rules and the named checks of the settings,
+/// and the cluster's bindings.
 #[derive(Clone, Default, PartialEq)]
 pub struct CheckRules {
-    /// Sorted by specificity.
+    /// Sorted from the least specific rule to the most specific rule.
     rules: Vec<CheckRule>,
+    /// The named checks, by name.
     checks: BTreeMap<String, NamedCheck>,
-    /// In order of precedence, including removed ones.
+    /// The binding that wins comes first. Removed bindings are included, because an undo can restore them.
     bindings: Vec<Arc<CheckBinding>>,
 }
 
-/// Omits the bindings: members, also of other releases, compare their settings by this text.
+/// Omits the bindings, because they are not settings.
+///
+/// Members compare their settings by this text, also across releases. So a change of its format would make
+/// equal settings look different during an upgrade.
 impl std::fmt::Debug for CheckRules {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { rules, checks, bindings: _ } = self;
@@ -89,35 +116,35 @@ impl std::fmt::Debug for CheckRules {
     }
 }
 
-/// Resolved health check parameters of one service cluster.
+/// The complete health check parameters of one service cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckProfile {
     /// Consecutive passes that make an instance healthy.
     pub rise: u32,
-    /// Consecutive failures that make it unhealthy.
+    /// Consecutive failures that make an instance unhealthy.
     pub fall: u32,
-    /// Shortest interval.
+    /// Shortest interval between two probes.
     pub min_interval: Millis,
-    /// Longest interval.
+    /// Longest interval between two probes.
     pub max_interval: Millis,
-    /// Smoothing weight of the previous interval.
+    /// Weight of the previous interval in [`next_interval`], 0 to 1.
     pub factor: f64,
     /// Timeout of a probe.
     pub timeout: Millis,
     /// Minimum delay before the first probe.
     pub first_delay: Millis,
-    /// Random addition to the first delay.
+    /// Maximum random addition to the first delay.
     pub first_spread: Millis,
-    /// Random addition to every interval, as a share of it.
+    /// Random addition to every interval, as a share of the interval.
     pub jitter: f64,
     /// Number of other members asked to confirm a failure.
     pub second_opinions: u32,
     /// Half-life of the flap penalty (see [`crate::verdicts::damping`]); 0 disables damping.
     pub flap_half_life: Millis,
-    /// Penalty at which an instance is suppressed.
+    /// Flap penalty at which an instance is suppressed.
     pub flap_suppress: f64,
-    /// Penalty below which it is released.
+    /// Flap penalty below which a suppressed instance is released.
     pub flap_reuse: f64,
 }
 
@@ -125,27 +152,28 @@ impl CheckProfile {
     /// Returns the flap damping parameters.
     pub fn damping(&self) -> damping::DampingParams {
         let Self { flap_half_life: half_life, flap_suppress: suppress, flap_reuse: reuse, .. } = *self;
-        // The two thresholds may come from different rules.
+        // The two thresholds may come from different rules, so `reuse` may be above `suppress` although each
+        // rule is valid.
         damping::DampingParams { half_life, suppress, reuse: reuse.min(suppress) }
     }
 }
 
-/// The source of one parameter of a profile.
+/// Where one parameter of a profile comes from, for operators who ask why it has its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ParamOrigin {
-    /// Field of [`CheckProfile`].
+    /// The name of the field of [`CheckProfile`] in JSON, such as `minInterval`.
     pub field: &'static str,
-    /// Its value.
+    /// The parameter's value, as text.
     pub value: String,
-    /// `switches`, `Nacos default`, `Muster default` (for parameters that Nacos lacks), or the rule.
+    /// `switches`, `Nacos default`, `Muster default`, the scope of a rule, or the check's metadata key.
     pub source: String,
-    /// Whether the check's own timing sets it, which overrides the rules.
+    /// Whether the check's own timing sets the parameter, which overrides the rules.
     #[serde(skip)]
     pub(crate) is_set_by_check: bool,
 }
 
 impl CheckRules {
-    /// Sorts `rules` by specificity. Among equally specific rules, the later one wins.
+    /// Creates the rules, without named checks or bindings. Among equally specific rules, the later one wins.
     pub fn new(mut rules: Vec<CheckRule>) -> Self {
         rules.sort_by_key(|rule| rule.scope.specificity());
         Self { rules, ..Self::default() }
@@ -172,7 +200,8 @@ impl CheckRules {
         self.bindings.iter().map(|binding| &binding.stored).find(|stored| stored.scope == *scope)
     }
 
-    /// Replaces or removes the row of the binding `id`.
+    /// Stores `row` as the binding with this [id](BindingScope::id), or deletes that binding if `row` is
+    /// `None`.
     #[must_use]
     pub fn with_binding(mut self, id: &str, row: Option<StoredBinding>) -> Self {
         self.bindings.retain(|binding| binding.stored.scope.id() != id);
@@ -183,18 +212,21 @@ impl CheckRules {
         self
     }
 
-    /// Takes the bindings from `other`.
+    /// Replaces the bindings by those of `other`. A reload of the settings brings new rules, and must keep
+    /// the stored bindings.
     pub(crate) fn with_bindings_of(self, other: &Self) -> Self {
         Self { bindings: other.bindings.clone(), ..self }
     }
 
-    /// Returns `false` if it is certain that no rule or binding gives `service` a check.
+    /// Returns `false` if it is certain that no rule or binding gives `service` a check. Callers use this to
+    /// skip the selection for unchecked ephemeral instances.
     pub fn may_cover(&self, service: &ServiceKey) -> bool {
         !self.checks.is_empty()
             || self.bindings.iter().any(|binding| binding.clusters.covers_service(service))
     }
 
-    /// Returns the check of `instance`.
+    /// Returns the check of `instance`. `stored` is the metadata of its service, which has the service
+    /// clusters' own checks.
     pub fn select(
         &self,
         service: &ServiceKey,
@@ -206,9 +238,15 @@ impl CheckRules {
             .unwrap_or_default()
     }
 
-    /// Returns the checks of `cluster` in order of precedence: the `stored` one, else the most specific
-    /// binding or rule, else the default. An instance has the first that selects it, and the last selects
-    /// all.
+    /// Returns the checks that an instance in `cluster` can have, in order of precedence.
+    ///
+    /// If the service cluster has its own check in `stored`, that is the only candidate. Otherwise the
+    /// bindings come first, except those that are less specific than a rule with a named check. The last
+    /// candidate is that named check, or else the default.
+    ///
+    /// An instance has the first candidate that selects it, and the last candidate selects every instance.
+    /// For example, a binding with `match:side=provider` takes the providers, and the other instances get the
+    /// next candidate.
     pub(crate) fn candidates(
         &self,
         service: &ServiceKey,
@@ -234,7 +272,9 @@ impl CheckRules {
                 ..SelectedCheck::default()
             })
         });
-        // Releases before 0.6.0 skipped batches, and an upgrade alone must take no instance out of service.
+        // Without the option `batches`, a service cluster's own check probes instances that were registered
+        // in a batch only if release 0.6.0 or later has stored the check, which the entry in `previous`
+        // shows. Earlier releases skipped batches, and an upgrade alone must take no instance out of service.
         let is_recent = stored.is_some_and(|stored| stored.previous.contains_key(cluster));
         let last = std::iter::once_with(move || match (own, named) {
             (Some(settings), _) => SelectedCheck {
@@ -252,6 +292,8 @@ impl CheckRules {
             },
             (None, None) => SelectedCheck::default(),
         });
+        // Whichever check applies, the service's metadata can select more facts. A service with a recorded
+        // primary always publishes the role.
         bound.chain(last).map(move |mut check| {
             if let Some(stored) = stored {
                 check.facts.add_from(&stored.metadata);
@@ -265,7 +307,11 @@ impl CheckRules {
         })
     }
 
-    /// Returns the parameters that the rules give `cluster` of `service` with checker `kind`.
+    /// Returns the parameters that the rules give `cluster` of `service`, for a checker of this `kind`, such
+    /// as `TCP`.
+    ///
+    /// The result lacks the check's own timing. [`Self::profile`] returns the parameters that a check runs
+    /// with.
     pub fn resolve(
         &self,
         switches: &Switches,
@@ -323,12 +369,15 @@ impl CheckRules {
     }
 }
 
+/// Resolves the parameters of one profile, and records the source of each.
 struct ParamResolver<'a> {
+    /// The rules that cover the service cluster, the most specific first.
     layers: &'a [&'a CheckRule],
     origins: &'a mut Vec<ParamOrigin>,
 }
 
 impl ParamResolver<'_> {
+    /// Returns the value of the first rule that sets `field`, or else `default`, which comes from `source`.
     fn resolve<T: Copy + std::fmt::Display>(
         &mut self,
         field: &'static str,
@@ -346,7 +395,8 @@ impl ParamResolver<'_> {
     }
 }
 
-/// Plugins without their own switches use the TCP intervals.
+/// Returns the intervals that Nacos's switches set for a checker of this `kind`. Nacos has switches only for
+/// `HTTP`, `MYSQL` and `TCP`, so every other checker uses those of `TCP`.
 fn interval_params(switches: &Switches, kind: &str) -> HealthParams {
     match kind {
         "HTTP" => switches.http_health_params,
@@ -364,7 +414,7 @@ pub struct ProbeResult {
     pub duration: Millis,
 }
 
-/// Consecutive verdicts of one instance towards a health transition.
+/// Counts the consecutive verdicts that contradict an instance's health, until they reach `rise` or `fall`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VerdictCounts {
     passes: u32,
@@ -372,17 +422,21 @@ pub struct VerdictCounts {
 }
 
 impl VerdictCounts {
-    /// Consecutive passes so far, while unhealthy.
+    /// Returns the number of consecutive passes of an unhealthy instance.
     pub fn passes(&self) -> u32 {
         self.passes
     }
 
-    /// Consecutive failures so far, while healthy.
+    /// Returns the number of consecutive failures of a healthy instance.
     pub fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// Records `outcome` for an instance whose health is `healthy`. Returns the new health on a transition.
+    /// Counts `outcome` for an instance whose health is `healthy`. Returns the new health if it changes.
+    ///
+    /// For example, with `fall` = 3, the third failure in a row makes a healthy instance unhealthy, and a
+    /// pass in between starts the count again. An inconclusive verdict neither counts nor interrupts the
+    /// count. `FailedNow` needs no repetition.
     ///
     /// Source: Nacos `HealthCheckCommonV2` (checkOk, checkFail, checkFailNow).
     pub fn record(&mut self, healthy: bool, outcome: Outcome, profile: &CheckProfile) -> Option<bool> {
@@ -411,9 +465,14 @@ impl VerdictCounts {
     }
 }
 
-/// Returns the health that wins a majority among a local failure and the verdicts of the members that
-/// responded, ignoring inconclusive ones. A tie changes nothing. Neither does a failure that no member
-/// responded to, since this one may be cut off.
+/// Returns the health that the majority finds, after this member has found an instance failing. `others` are
+/// the second opinions of the members that have responded.
+///
+/// This member's failure is one vote, and inconclusive verdicts are no votes. For example, one more failure
+/// and one pass confirm the failure by 2 to 1.
+///
+/// Returns `None`, which changes nothing, for a tie. It also does so if no member has responded, because the
+/// fault may then lie in this member's network.
 pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     let count = |kinds: &[Outcome]| others.iter().filter(|outcome| kinds.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
@@ -421,15 +480,22 @@ pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     (!others.is_empty() && passed != failed).then_some(passed > failed)
 }
 
-/// Returns whether the verdicts of `others` confirm a local failure, whatever `outstanding`
-/// further members respond.
+/// Returns whether the second opinions in `others` confirm this member's failure, even if all `outstanding`
+/// members report a pass. The caller then need not wait for those members.
 pub fn is_failure_certain(others: &[Outcome], outstanding: usize) -> bool {
     let failed = 1 + others.iter().filter(|outcome| outcome.is_failure()).count();
     let passed = others.iter().filter(|outcome| outcome.is_pass()).count();
     !others.is_empty() && failed > passed + outstanding
 }
 
-/// Computes the next interval as a moving average. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
+/// Returns the interval before the next probe: a moving average of the previous `interval` and a sample,
+/// within the profile's bounds.
+///
+/// The sample of a pass is the probe's duration, so a fast instance approaches the shortest interval. The
+/// sample of a failure is twice the interval, and that of `FailedNow` is the longest interval, so the probes
+/// of a failing instance back off.
+///
+/// Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
 pub fn next_interval(interval: Millis, result: &ProbeResult, profile: &CheckProfile) -> Millis {
     let sample = match result.outcome {
         Outcome::Passed | Outcome::Warning => result.duration.0,

@@ -1,12 +1,18 @@
-//! Finds the settings that a bundled check accepts and ignores.
+//! Warns of the settings that a bundled check accepts and ignores.
 //!
-//! Nacos or an earlier release accepts them (N030, N293), so they cannot be refused.
+//! For example, `HTTP` with `expectedResponseCode=204` still passes only status 200, unless it also has
+//! `rule=expected`. Nacos or an earlier release accepts such settings (N030, N293), so they cannot be
+//! refused. Instead, whoever sets the check through the API or in the settings file gets a warning.
+//!
+//! This file only describes what the bundled plugins do. To change how a check treats a setting, edit its
+//! plugin in `plugins/`, and then the warning here. Other plugins get no warnings.
 
 use crate::model::service::CheckerSettings;
 
-/// The checks that have the SDK's TLS settings.
+/// The bundled checks that have the TLS settings of the plugin SDK.
 const TLS_CHECKS: [&str; 6] = ["GRPC", "HTTP", "POSTGRES", "REDIS", "SCRIPT", "TCP"];
-/// The settings that need `tls`, with their defaults.
+/// The settings that have no effect without `tls=true`, each with its default. A setting at its default
+/// causes no warning.
 const TLS_SETTINGS: [(&str, &str); 6] = [
     ("tls-ca", ""),
     ("tls-certificate", ""),
@@ -15,11 +21,13 @@ const TLS_SETTINGS: [(&str, &str); 6] = [
     ("tls-verify", "true"),
     ("certificate-warning-days", "14"),
 ];
+/// Marks the place where `HTTP` sends its setting `token`.
 const TOKEN_PLACEHOLDER: &str = "${secret.token}";
 
 impl CheckerSettings {
-    /// Returns warnings for the author of a check that is valid, but does not do what it says. They quote no
-    /// value, because any may be a secret.
+    /// Returns warnings for the author of a check that is valid, but does not do what it says.
+    ///
+    /// The warnings quote no value, because any value may be a secret.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.is_none() && !self.settings.is_empty() {
@@ -43,6 +51,11 @@ impl CheckerSettings {
         warnings
     }
 
+    /// Warns of the entries in `headers` that `HTTP` does not send.
+    ///
+    /// The format is Nacos's `name:value|name:value`, which skips an entry unless it has exactly one colon
+    /// (N030). For example, `Host:example.com:8080` is skipped, and must be written as
+    /// `Host:example.com\:8080`.
     fn header_warnings(&self) -> Vec<String> {
         let mut entries = self.text("headers").split('|').map(str::trim).filter(|entry| !entry.is_empty());
         let pairs = entries.clone().filter_map(|entry| entry.split_once(':'));
@@ -63,6 +76,7 @@ impl CheckerSettings {
         warnings
     }
 
+    /// Warns of the TLS settings that have no effect, because TLS is off or because of another TLS setting.
     fn tls_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.differs("tls", "false") {
@@ -82,6 +96,7 @@ impl CheckerSettings {
         warnings
     }
 
+    /// Returns the warning that this check ignores `setting` under `condition`.
     fn ignores(&self, setting: &str, condition: &str) -> String {
         format!("{} ignores {setting} {condition}", self.kind)
     }
@@ -94,6 +109,7 @@ impl CheckerSettings {
         !self.text(key).is_empty()
     }
 
+    /// Returns whether `key` is set to a value other than `default`. An empty value counts as not set.
     fn differs(&self, key: &str, default: &str) -> bool {
         self.is_set(key) && self.text(key) != default
     }
