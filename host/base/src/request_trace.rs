@@ -2,7 +2,7 @@
 //!
 //! A front end starts a [`RequestTrace`] and runs the request in its scope. Code within the scope adds what
 //! it learns with [`record_route`] and [`record_user`], and calls to other members carry the
-//! [`TraceContext`]. Spawned tasks do not inherit the scope.
+//! [`TraceContext`]. Spawned tasks do not inherit the scope, and the Raft log does not carry it.
 //!
 //! While the log filter disables both targets, a trace is only an id on the stack: it allocates, formats and
 //! locks nothing.

@@ -3,6 +3,9 @@
 //! The copy has the member's identity, and knows the addresses of its group. Only a lookup tells the two
 //! apart, so an address that the group does not record counts only if one side's lookup names the other.
 //! The address may be recorded for any member, since members can swap addresses.
+//!
+//! A node that fails this test is refused before its identity is verified. A lagging member may have missed a
+//! move, so it also accepts the addresses that the groups of its peers record.
 
 use super::group::{reported_raft_addresses, to_raft_address};
 use super::hub::ClusterHub;

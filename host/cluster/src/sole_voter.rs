@@ -1,4 +1,8 @@
 //! Feeds the decision of [`muster_core::cluster::sole_voter`] from handshakes, and applies its outcome.
+//!
+//! The hub decides before the listeners open, and stores the outcome, which is an input of the member's
+//! fitness. A larger group never yields, so a sole voter connects to no new node until all listed nodes have
+//! answered, and none of them has data.
 
 use super::attempts::{ConnectFailure, DialError};
 use super::hub::{ClusterHub, HubError};

@@ -1,5 +1,9 @@
 //! Decides whether a caller may make a change.
 //! Every write and every dry run asks here, so they cannot differ.
+//!
+//! `ConfigService::admit` makes all checks of a [`Change`]. A commit takes only the resulting [`Admitted`],
+//! and a dry run returns the same verdicts. The one exception is the importer in `migration.rs`: it sends no
+//! contents in a dry run, so it calls the checks that apply to it by itself.
 
 use crate::change::{Author, Change, Edit, replaced_version};
 use crate::error::{PublishError, ReadError, SecretError};

@@ -1,4 +1,7 @@
 //! A change of configurations as a value, which every route builds.
+//!
+//! Every write of a configuration is a [`Change`], which is a list of edits. A proposal is a stored change.
+//! `admission.rs` decides whether a change may be made.
 
 use muster_core::access::Principal;
 use muster_core::config::{Config, ConfigKey, ConfigOp, ExpectedVersion, GrayRule, Md5, PublishMetadata};

@@ -1,6 +1,9 @@
 //! Queue of pushes that keeps only the latest state of each service.
 //!
 //! It drops nothing, because an unchanged list is not pushed again. Its size is bounded by the subscriptions.
+//!
+//! Each service gets a turn for [`FILTER_BATCH_SIZE`] recipients, and then lets all other tasks run. So a
+//! push to thousands of subscribers does not hold up requests.
 
 use crate::filters::FILTER_BATCH_SIZE;
 use futures_util::StreamExt as _;

@@ -2,6 +2,10 @@
 //!
 //! The two are matched by node id, because a lookup may know a member under another name, and the group
 //! records a new address only some time after a move.
+//!
+//! Distro, the division of clients and checks among the members, and the status all use this one list. Only a
+//! node that the lookup names is admitted to the Raft group, or can make this node an outsider by rejecting
+//! it.
 
 use super::members::{MemberEntries, Peer};
 use super::owner::NodeId;

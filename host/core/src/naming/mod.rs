@@ -2,6 +2,25 @@
 //!
 //! [`Naming`] is a state machine without I/O. Every public method is one step. The caller then executes
 //! [`Naming::take_effects`] before it responds, so a client reads its own write.
+//!
+//! # Folders
+//!
+//! - `registry/` indexes publications and subscriptions.
+//! - `clients/` handles the requests of clients.
+//! - `lists/` builds instance lists, decides who gets calls, and times the pushes.
+//! - `checks/` schedules probes, and turns their verdicts into writes.
+//! - `distro/` replicates ephemeral instances.
+//! - `retention/` keeps instances listed without a live client.
+//! - `reports/` has read-only views.
+//!
+//! # Long jobs
+//!
+//! No request runs during a step. So a job that grows with the registry handles `MAX_STEP_ITEMS` items per
+//! step, and the rest is due at once. Scans of all publications are such jobs, in `distro/scan.rs`.
+//!
+//! These still take a single step: operators' queries over all clients, noting the services that a job has to
+//! visit, waking the targets of checks when the switches change, and the growth of a hash table. The metric
+//! `muster_naming_longest_step_seconds` shows the longest step.
 
 mod check_records;
 mod checks;

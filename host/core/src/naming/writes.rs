@@ -3,6 +3,9 @@
 //! The state remembers rows, not commands. An executor takes a batch whenever it has none of that kind in
 //! flight, and the commands are built from the state at that moment. So repeats collapse, outdated results
 //! vanish, and a slow disk cannot grow a backlog beyond the size of the registry.
+//!
+//! There are two executors, one for each [`WriteKind`], so verdicts never wait behind the clean-up. The
+//! results of checks wait in `checks::pending`, and `clean_up.rs` builds the writes of the clean-up.
 
 use super::{Effect, Naming, WriteKind};
 use crate::access::audit::ResourceChange;

@@ -1,4 +1,7 @@
 //! The handle through which front ends and executors use the naming state.
+//!
+//! A durable write is proposed, committed and applied by the store, passed to the naming state, and only then
+//! acknowledged. So a client reads its own write.
 
 use super::edit_locks::EditLocks;
 use super::executor::{NamingWork, QueuedStep};

@@ -3,6 +3,10 @@
 //! The timer runs in the probe's own task. On overloaded threads it is as late as the probes are, so new
 //! probes start no faster than the threads can serve them. A probe may also compute long after its
 //! response, so none counts as waiting while the calls of its check queue for the CPU.
+//!
+//! Probes have two limits: thousands may wait for their targets, but only few may be *busy*, and so need the
+//! CPU. Because the executor reports when a probe only waits, the queue of probes forms in the naming state,
+//! where it is fair and no timeout runs.
 
 use futures_util::future::BoxFuture;
 use muster_wasm::PluginHost;

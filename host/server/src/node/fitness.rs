@@ -1,4 +1,7 @@
 //! Observes the store and the other members, and applies the resulting [`Fitness`] to the whole node.
+//!
+//! The naming state, the store and `NodeStatus` all get this one value. Nothing else decides whether the
+//! member is ready, takes clients, or owns checks and heartbeats.
 
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};

@@ -3,6 +3,10 @@
 //! A registration does not say whether an instance works: its overlay, this member's mask and the recorded
 //! primary have a say too. `Status::derive` decides from all four, and `render` writes the result into the
 //! values that leave the node. Rules read the [`Status`], never those values.
+//!
+//! The status is an instance's health, its role and the age of its facts. The values that leave the node are
+//! `healthy` and the metadata keys `muster.*`. A snapshot holds [`Listed`] instances, and
+//! `naming/lists/calls.rs` decides which of them get calls.
 
 mod fact_mask;
 mod health;

@@ -5,8 +5,9 @@
 //! member has sent since. It keeps serving its lists while it loads, and then forgets the rest. That is no
 //! write, so anti-entropy undoes a mistake.
 //!
-//! A member that learns that another one ran while it was suspended does as after a restart instead: it
-//! serves nothing until it has loaded from that member, and holds back the lists that are empty then.
+//! A member that learns that another one ran while it was suspended does as after a restart instead: it is
+//! `starting` and serves nothing until it has loaded from that member, and holds back the lists that are
+//! empty then.
 //!
 //! If no member has complete data, clients get a restart hold to return, and all members are asked again.
 
