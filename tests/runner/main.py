@@ -18,7 +18,7 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
   tests/run             the default suites, which need neither root nor a server
   tests/run extended    the other suites of CI, which install servers with apt-get
-  tests/run release     all suites, except those that have passed on this commit; `full` is another name for it
+  tests/run release     all suites, except those that have passed with the same files; `full` is another name for it
   tests/run SUITE...    only these"""
 
 
@@ -35,31 +35,27 @@ def main() -> int:
             install_tools(chosen)
             return 0
         if "release" in arguments.names:
-            return run_release(chosen, Passes(), arguments.since or "HEAD")
+            return run_release(chosen, Passes())
         return run_and_summarise(chosen, Passes())
     except CheckError as error:
         print(f"FAILED {error}\n{Totals(failed=1)}")
         return 1
 
 
-def run_release(chosen: Sequence[Suite], passes: Passes, since: str) -> int:
-    """Runs the suites that have not passed since this commit. Succeeds only if each has a recorded pass afterwards."""
+def run_release(chosen: Sequence[Suite], passes: Passes) -> int:
+    """Runs the suites that have not passed with the current files. Succeeds only if each has a recorded pass afterwards."""
     if obstacle := passes.obstacle():
         raise CheckError(f"a release is tested as a commit: {obstacle}")
-    passed = passes.since(since)
-    since = passes.short_name(since)
-    remaining = [suite for suite in chosen if suite.name not in passed]
-    print(f"{len(remaining)} of {len(chosen)} suites have not passed since {since}", flush=True)
+    remaining = [suite for suite in chosen if not passes.has_passed(suite)]
+    print(f"{len(remaining)} of {len(chosen)} suites have not passed with the current files", flush=True)
     if remaining:
         run_and_summarise(remaining, passes)
-    passed = passes.since(since)
-    print("\nsuite           passed on")
-    for suite in chosen:
-        print(f"{suite.name:16}{passed.get(suite.name, '-')[:8]}")
-    if missing := [suite.name for suite in chosen if suite.name not in passed]:
+    if missing := [suite.name for suite in chosen if not passes.has_passed(suite)]:
         print(f"\nFAILED, or the checkout changed during the run: {' '.join(missing)}")
-        print(f"Commit the fix, and continue with: tests/run release --since {since}")
-    return 1 if missing else 0
+        print("Commit the fix, and continue with: tests/run release")
+        return 1
+    print(f"\nAll {len(chosen)} suites have passed with the current files.")
+    return 0
 
 
 def run_and_summarise(chosen: Sequence[Suite], passes: Passes) -> int:
@@ -97,7 +93,6 @@ def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
     parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite or a tier")
     parser.add_argument("--install", action="store_true", help="only install what the suites need")
     parser.add_argument("--list", action="store_true", help="only print the names of the suites")
-    parser.add_argument("--since", metavar="COMMIT", help="with `release`: also skip the suites that passed on COMMIT or later")
     known = {suite.name: [suite] for members in groups.values() for suite in members} | tiers
     arguments = parser.parse_args()
     names = ["release" if name == "full" else name for name in arguments.names] or ["default"]
@@ -107,6 +102,4 @@ def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
             parser.error(f"unknown suite {name!r}; choose from {', '.join(known)}")
     if "release" in names and len(names) > 1:
         parser.error("run `release` on its own: it would skip the other suites if they have passed")
-    if arguments.since and "release" not in names:
-        parser.error("--since applies only to `release`")
     return list(dict.fromkeys(suite for name in names for suite in known[name])), arguments

@@ -1,24 +1,26 @@
-"""Records the commit on which each suite has passed, so that `tests/run release` can continue."""
+"""Records a hash of the files with which each suite has passed, so that `tests/run release` can continue."""
 
+import hashlib
 import os
 from pathlib import Path
 
-from .commands import ROOT, TARGET, CheckError, output
+from .commands import ROOT, TARGET, output
+from .suites import Suite
 
-# With one of these, a suite tests something other than the commit.
-OVERRIDES = ("MUSTER_BIN", "SEEDS", "PROPTEST_CASES")
+# With one of these, a suite runs another binary or other cases.
+OVERRIDES = ("MUSTER_BIN", "SEEDS", "PROPTEST_CASES", "ROWS", "ROLLOUTS", "MUSTER_CHAOS_SECONDS")
 
 
 class Passes:
-    """A directory with one file for each suite whose last run has passed. The file holds the commit."""
+    """A directory with one file for each suite whose last run has passed. The file holds the hash."""
 
     def __init__(self, checkout: Path = ROOT, directory: Path = TARGET / "test-passes") -> None:
         self._checkout = checkout
         self._directory = directory
-        self._tested = self._current_commit()
+        self._tested = self._tree()
 
     def obstacle(self) -> str | None:
-        """Returns why a run would say nothing about a commit."""
+        """Returns why a run would say nothing about the committed files."""
         if overrides := [name for name in OVERRIDES if name in os.environ]:
             return f"unset {' and '.join(overrides)}"
         if not (self._checkout / ".git").exists():
@@ -27,30 +29,34 @@ class Passes:
             return f"commit or remove these changes:\n{changes}"
         return None
 
-    def record(self, suite: str, has_passed: bool) -> None:
-        """Records a pass unless the checkout differs from the commit that was built. A failure ends an earlier pass."""
+    def record(self, suite: Suite, has_passed: bool) -> None:
+        """Records a pass unless the suite's files differ from those that were built. A failure ends an earlier pass."""
+        path = self._directory / suite.name
         if not has_passed:
-            (self._directory / suite).unlink(missing_ok=True)
-        elif self._tested and self._tested == self._current_commit():
+            path.unlink(missing_ok=True)
+        elif (tested := input_hash(suite, self._tested)) and tested == input_hash(suite, self._tree()):
             self._directory.mkdir(parents=True, exist_ok=True)
-            (self._directory / suite).write_text(self._tested)
+            path.write_text(tested)
 
-    def since(self, revision: str) -> dict[str, str]:
-        """Returns the suites that have passed on `revision`, on HEAD or between them, with their commits."""
-        try:
-            first = self._git("rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}")
-            self._git("merge-base", "--is-ancestor", first, "HEAD")
-        except CheckError as error:
-            raise CheckError(f"--since {revision}: name HEAD or one of its ancestors") from error
-        commits = {first, *self._git("rev-list", "--ancestry-path", f"{first}..HEAD").split()}
-        recorded = {path.name: path.read_text() for path in self._directory.glob("*")}
-        return {suite: commit for suite, commit in recorded.items() if commit in commits}
+    def has_passed(self, suite: Suite) -> bool:
+        """Returns whether the suite has passed with the files that the checkout has now."""
+        path = self._directory / suite.name
+        return path.exists() and path.read_text() == input_hash(suite, self._tree())
 
-    def short_name(self, revision: str) -> str:
-        return self._git("rev-parse", "--short=8", f"{revision}^{{commit}}")
-
-    def _current_commit(self) -> str | None:
-        return None if self.obstacle() else self._git("rev-parse", "HEAD")
+    def _tree(self) -> dict[str, str] | None:
+        """Returns the mode and the blob id of each committed file, or `None` if there is an obstacle."""
+        if self.obstacle():
+            return None
+        entries = (entry.partition("\t") for entry in self._git("ls-tree", "-r", "-z", "HEAD").split("\0") if entry)
+        return {name: blob for blob, _, name in entries}
 
     def _git(self, *arguments: str) -> str:
         return output("git", *arguments, cwd=self._checkout).rstrip()
+
+
+def input_hash(suite: Suite, tree: dict[str, str] | None) -> str | None:
+    """Hashes the contents that `suite` depends on, and the names of all files, because some tests list directories."""
+    if tree is None:
+        return None
+    entries = (f"{name}\0{blob if suite.depends_on(name) else ''}\0" for name, blob in tree.items())
+    return hashlib.sha256("".join(entries).encode()).hexdigest()

@@ -67,7 +67,7 @@ def run_suites(chosen: Sequence[Suite], passes: Passes) -> list[SuiteResult]:
         result = suite_run.run(iter(crate_tests.get, None) if crate_build else named, began)
         if crate_build:
             result.totals.add(crate_build.result())
-        passes.record(result.name, has_passed=not result.totals.failed)
+        passes.record(suite_run.suite, has_passed=not result.totals.failed)
         return result
 
     # Cargo builds one thing at a time, so one thread builds the crates' tests and then runs the linters.
@@ -84,7 +84,7 @@ class SuiteRun:
     """One run of a suite. Creating it queues the suite's reservation, so that suites start in the order of their list."""
 
     def __init__(self, suite: Suite, machine: Machine) -> None:
-        self._suite = suite
+        self.suite = suite
         self._machine = machine
         self._scale = machine.scale if suite.scales else 1
         self._reservation = None if suite.cores is None else machine.request(suite.cores * self._scale)
@@ -96,20 +96,20 @@ class SuiteRun:
         stopwatch = Stopwatch()
         try:
             self._wait_for_cores(0)
-            print(f"==> [{clock_time(time.monotonic() - began)}] {self._suite.name}\n", end="", flush=True)
-            self._run_steps(self._suite.before)
+            print(f"==> [{clock_time(time.monotonic() - began)}] {self.suite.name}\n", end="", flush=True)
+            self._run_steps(self.suite.before)
             built = self._run_programs(built, Load.LIGHT)
             for load in (Load.HEAVY, Load.EXCLUSIVE):
-                if any(suites.select(self._suite, program, load) for program in built):
+                if any(suites.select(self.suite, program, load) for program in built):
                     self._wait_for_cores(suites.OWN_CORES)
                     self._run_programs(built, load)
-            self._run_steps(self._suite.steps)
+            self._run_steps(self.suite.steps)
         finally:
             if self._reservation:
                 self._machine.release(self._reservation)
         own = stopwatch.read()
         times = Times(own.wall - self._waited_seconds, own.cpu + self._program_cpu_seconds)
-        return SuiteResult(self._suite.name, self._totals, times)
+        return SuiteResult(self.suite.name, self._totals, times)
 
     def _wait_for_cores(self, at_least: float) -> None:
         if self._reservation:
@@ -124,7 +124,7 @@ class SuiteRun:
 
     def _run_programs(self, built: Iterable[Program], load: Load) -> list[Program]:
         """Starts each program as soon as `built` yields it. Returns the programs."""
-        with ThreadPoolExecutor(suites.CRATE_PROGRAMS if self._suite.runs_crate_tests else 1) as pool:
+        with ThreadPoolExecutor(suites.CRATE_PROGRAMS if self.suite.runs_crate_tests else 1) as pool:
             runs = {program: pool.submit(self._run_program, program, load) for program in built}
         for ran in runs.values():
             totals, times = ran.result()
@@ -133,7 +133,7 @@ class SuiteRun:
         return list(runs)
 
     def _run_program(self, program: Program, load: Load) -> tuple[Totals, Times]:
-        suite = self._suite
+        suite = self.suite
         stopwatch = Stopwatch()
         totals = Totals()
         if tests := suites.select(suite, program, load):

@@ -7,6 +7,7 @@ can be left out.
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
+from fnmatch import fnmatchcase
 
 from . import checks, console, last_release, layout, manual, platforms, programs, scenarios
 from .machine import BASE_CORES
@@ -18,6 +19,19 @@ Step = Callable[[], Totals | None]
 OWN_CORES = BASE_CORES
 # Instead of a reservation: steps without a deadline, which need no node and run at the lowest priority.
 BACKGROUND = None
+
+# Markdown files are named by shell patterns, in which `*` also matches `/`.
+# These are compiled into the binary, so every suite depends on them.
+EMBEDDED_MARKDOWN = (
+    *(f"host/docs/reference/{name}.md" for name in ("manifest", "plugin-tools", "rust-api")),
+    *("host/server/src/permissions.md", "sdk/*", "examples/probes/*"),
+)
+ALL_MARKDOWN = ("*",)
+# The pages whose commands and tables are tested.
+MANUAL_MARKDOWN = ("README.md", "host/docs/*", "examples/*")
+# What the test program `servers` and the scripts of tests/states read.
+SERVER_MARKDOWN = ("tests/states/STATES.md", "host/docs/operations/monitoring.md", "host/docs/reference/check-codes.md")
+CONSOLE_MARKDOWN = ("host/console/*", "host/docs/reference/console.md")
 
 
 class Load(Enum):
@@ -39,6 +53,8 @@ class Suite:
     cores: float | None
     # the extended suite that is a part of it, and that `release` therefore leaves out
     covers: str | None = None
+    # the Markdown files that it reads, besides EMBEDDED_MARKDOWN. Its pass outlasts an edit of any other
+    markdown: tuple[str, ...] = ()
     # arguments of tests/install
     tools: tuple[str, ...] = ()
     # end-to-end tests
@@ -64,6 +80,11 @@ class Suite:
     @property
     def is_background(self) -> bool:
         return self.cores is BACKGROUND
+
+    def depends_on(self, path: str) -> bool:
+        """Returns whether the content of this file of the checkout can change the suite's result."""
+        patterns = EMBEDDED_MARKDOWN + self.markdown
+        return not path.endswith(".md") or any(fnmatchcase(path, pattern) for pattern in patterns)
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
@@ -107,6 +128,7 @@ DEFAULT = [
         "lint",
         "rustfmt, frozen interfaces, module cycles, coverage of Nacos's behaviour",
         cores=BACKGROUND,
+        markdown=ALL_MARKDOWN,
         steps=(
             checks.rustfmt,
             layout.rust_layout,
@@ -121,6 +143,7 @@ DEFAULT = [
         "unit",
         "each crate's tests: properties, simulations, kills of the store, plugins in the real host, fuzz targets",
         cores=1,
+        markdown=MANUAL_MARKDOWN,
         scales=True,
         runs_crate_tests=True,
         steps=(programs.run_doc_tests,),
@@ -129,6 +152,7 @@ DEFAULT = [
         "node",
         "the real binary: conformance, kills, the README, two SDKs, a leader kill",
         cores=1,
+        markdown=MANUAL_MARKDOWN,
         tools=("python-http", "python-3"),
         tests=(
             *(f"clients::{sdk}::{scenario}" for sdk in ("python_http", "python_3") for scenario in QUICK_SCENARIOS),
@@ -144,6 +168,7 @@ EXTENDED = [
         "checks",
         "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, workflows",
         cores=BACKGROUND,
+        markdown=ALL_MARKDOWN,
         tools=("linters",),
         steps=(
             checks.clippy,
@@ -161,6 +186,7 @@ EXTENDED = [
         "docs",
         "links in the docs, the book, the pages that alerts and messages name, the code blocks of Chinese pages",
         cores=BACKGROUND,
+        markdown=ALL_MARKDOWN,
         tools=("book", "lychee"),
         steps=(checks.links, manual.book, manual.cited_headings, manual.translations),
     ),
@@ -213,12 +239,14 @@ EXTENDED = [
         "tutorial",
         "one plugin from `muster plugin new` to a live verdict",
         cores=1,
+        markdown=MANUAL_MARKDOWN,
         tests=("tutorial::tutorial_works_*",),
     ),
     Suite(
         "browser",
         "the web console's types, lint and committed assets, and the service pages in Chromium",
         cores=OWN_CORES,
+        markdown=CONSOLE_MARKDOWN,
         tools=("console",),
         steps=(console.console_sources, console.console_assets, console.browser_scenario),
     ),
@@ -230,6 +258,7 @@ OTHERS = [
         "production",
         "examples/production: its README, and the manual's commands and recipes",
         cores=OWN_CORES,
+        markdown=MANUAL_MARKDOWN,
         tools=ACCIDENT_TOOLS,
         tests=("production::*",),
         excluded_tests=("production::accidents::*", "production::bindings::*"),
@@ -238,6 +267,7 @@ OTHERS = [
         "manual",
         "the commands of the manual, except those that `production` and `tutorial` run",
         cores=OWN_CORES,
+        markdown=MANUAL_MARKDOWN,
         scales=True,
         tools=("dns", "oci-registry", "postgresql", "recipes", "toolchains"),
         tests=("manual::*",),
@@ -246,6 +276,7 @@ OTHERS = [
         "servers",
         "the node and its bundled plugins against real third-party servers",
         cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap", "faketime"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "java-2", "kubernetes", "prometheus"),
@@ -258,6 +289,7 @@ OTHERS = [
         "every feature of nine unmodified SDKs in five languages, and the compatibility matrix",
         covers="sdks",
         cores=OWN_CORES,
+        markdown=("tests/clients/COMPATIBILITY.md",),
         tools=SDK_TOOLS,
         tests=sdk_tests(*SDKS),
         build=(scenarios.clear_sdk_results,),
@@ -268,6 +300,7 @@ OTHERS = [
         "the plugin tutorial, the templates, and `plugin check` with every rule",
         covers="tutorial",
         cores=OWN_CORES,
+        markdown=MANUAL_MARKDOWN,
         scales=True,
         tests=("tutorial::*", "plugin_check::*"),
     ),
@@ -275,6 +308,7 @@ OTHERS = [
         "cli",
         "the command line, and shipping plugins through a real OCI registry",
         cores=1,
+        markdown=("host/docs/operations/migrating-from-nacos.md",),
         scales=True,
         tools=("oci-registry",),
         tests=("cli::*",),
@@ -292,6 +326,7 @@ OTHERS = [
         "every page and most actions of the web console in Chromium",
         covers="browser",
         cores=OWN_CORES,
+        markdown=CONSOLE_MARKDOWN,
         tools=("console", "nginx", "ldap", "prometheus"),
         steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
@@ -307,6 +342,7 @@ OTHERS = [
         "states",
         "checks and recipes against real servers in their bad states",
         cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
         tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
         tests=("servers::states::*",),
         excluded_tests=SLOW_SERVERS,
@@ -317,6 +353,7 @@ OTHERS = [
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
         cores=1,
+        markdown=ALL_MARKDOWN,
         tools=("kubernetes", "packaging"),
         build=(scenarios.build_tour,),
         steps=(scenarios.deployment,),
@@ -333,13 +370,20 @@ OTHERS = [
         "bench",
         "the benchmarks' own tests, and their short form, which shows that they run",
         cores=OWN_CORES,
+        markdown=ALL_MARKDOWN,
         tools=("nftables",),
         build=(scenarios.build_benchmark_tests, scenarios.build_benchmarks),
         steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
     ),
     Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
     # At the lowest priority, beside the other suites of `release`, it would run into its timeout.
-    Suite("seeds", "more seeds of the cluster simulation", cores=OWN_CORES, steps=(scenarios.simulation_seeds,)),
+    Suite(
+        "seeds",
+        "more seeds of the cluster simulation",
+        cores=OWN_CORES,
+        markdown=("host/docs/reference/limits.md",),
+        steps=(scenarios.simulation_seeds,),
+    ),
     Suite("rollouts", "rollouts in a cluster, also of generated wrong plugins", cores=OWN_CORES, tests=SLOW_ROLLOUTS),
     Suite(
         "all-accidents",
@@ -369,6 +413,7 @@ OTHERS = [
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
         cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
         tools=("mariadb", "postgresql", "pg-cron", "pgbouncer", "dubbo", "recipes", "states", "slow-servers"),
         tests=SLOW_SERVERS,
     ),
@@ -399,6 +444,7 @@ ON_REQUEST = [
         "platforms",
         "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
         cores=OWN_CORES,
+        markdown=ALL_MARKDOWN,
         tools=("book", "cross"),
         build=(platforms.build_for_arm64, platforms.install_with_cargo),
         steps=(platforms.tour_on_arm64, platforms.tour_after_cargo_install, platforms.check_for_macos),
@@ -411,6 +457,7 @@ ON_REQUEST = [
         steps=(checks.crate_advisories, console.npm_advisories),
     ),
 ]
+ALL = DEFAULT + EXTENDED + OTHERS + ON_REQUEST
 
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}

@@ -1,6 +1,8 @@
 """Tests of the runner itself, and of what it may install."""
 
+import fnmatch
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,7 +12,7 @@ from pathlib import Path
 from unittest import mock
 
 from . import main, programs, report, schedule, suites, timing
-from .commands import ROOT, CheckError, run
+from .commands import ROOT, CheckError, run, source_files
 from .machine import MAX_SUITES, Machine
 from .passes import Passes
 from .suites import Suite
@@ -67,23 +69,30 @@ class ReleaseTest(TemporaryDirectoryTest):
         self.checkout = self.directory / "checkout"
         self.checkout.mkdir()
         self.git("init", "--quiet")
-        self.commit()
+        self.commit("main.rs", "a.md", "other.md", "sdk/README.md")
         self.addCleanup(mock.patch.stopall)
         mock.patch.object(schedule, "prepare", return_value=[]).start()
         mock.patch.object(report, "LOGS", self.directory).start()
+        mock.patch.object(schedule, "available_cores", return_value=2).start()
         mock.patch("runner.passes.OVERRIDES", ()).start()
 
     def git(self, *arguments):
         isolated = {"GIT_CONFIG_GLOBAL": os.devnull}
         run("git", "-c", "user.name=test", "-c", "user.email=test@localhost", *arguments, cwd=self.checkout, env=isolated)
 
-    def commit(self):
+    def commit(self, *edited):
+        for name in edited:
+            path = self.checkout / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("a") as file:
+                file.write("edit\n")
+        self.git("add", "--all")
         self.git("commit", "--quiet", "--allow-empty", "--message=change")
 
     def passes(self):
         return Passes(self.checkout, self.directory / "passes")
 
-    def release(self, failing="", since="HEAD", during=lambda: None):
+    def release(self, failing="", during=lambda: None):
         """Returns the exit code, and the names of the suites that ran."""
         ran = []
 
@@ -94,26 +103,43 @@ class ReleaseTest(TemporaryDirectoryTest):
                 if name in failing:
                     raise CheckError("broken")
 
-            return Suite(name, "", cores=1, steps=(step,))
+            return Suite(name, "", cores=2, markdown=(f"{name}.md",), steps=(step,))
 
-        return main.run_release([suite("a"), suite("b")], self.passes(), since), "".join(sorted(ran))
+        return main.run_release([suite("a"), suite("b")], self.passes()), "".join(sorted(ran))
 
     def test_a_run_continues_on_the_same_commit(self):
         self.assertEqual(self.release(failing="b"), (1, "ab"))
         self.assertEqual(self.release(), (0, "b"))
         self.assertEqual(self.release(), (0, ""))
 
-    def test_passes_of_earlier_commits_count_only_on_request(self):
-        self.release(failing="b")
+    def test_an_interrupted_run_keeps_the_passes_of_finished_suites(self):
+        interrupt_second_suite = mock.Mock(side_effect=[None, KeyboardInterrupt])
+        self.assertRaises(KeyboardInterrupt, self.release, during=interrupt_second_suite)
+        self.assertEqual(self.release(), (0, "b"))
+
+    def test_an_edit_repeats_the_suites_that_depend_on_the_file(self):
+        self.release()
+        for name, repeated in (("other.md", ""), ("a.md", "a"), ("sdk/README.md", "ab"), ("main.rs", "ab"), ("new.md", "ab")):
+            with self.subTest(name):
+                self.commit(name)
+                self.assertEqual(self.release(), (0, repeated))
+
+    def test_a_pass_outlasts_rewritten_history_but_not_a_changed_mode(self):
+        self.release()
+        self.git("commit", "--quiet", "--amend", "--message=reworded")
+        self.assertEqual(self.release(), (0, ""))
+        (self.checkout / "main.rs").chmod(0o755)
         self.commit()
-        self.assertEqual(self.release(since="HEAD~"), (0, "b"))
-        self.assertEqual(self.release(), (0, "a"))
+        self.assertEqual(self.release(), (0, "ab"))
 
     def test_a_failure_ends_an_earlier_pass(self):
         self.release()
-        self.commit()
-        self.release(failing="a")
-        self.assertEqual(self.release(since="HEAD~"), (0, "a"))
+        self.passes().record(Suite("a", "", cores=1), has_passed=False)
+        self.assertEqual(self.release(), (0, "a"))
+
+    def test_a_commit_during_the_run_fails_only_the_suites_that_depend_on_it(self):
+        self.assertEqual(self.release(during=lambda: self.commit("a.md")), (1, "ab"))
+        self.assertEqual(self.release(), (0, "a"))
 
     def test_a_changed_checkout_passes_nothing(self):
         self.assertEqual(self.release(during=(self.checkout / "edit").touch), (1, "ab"))
@@ -121,7 +147,32 @@ class ReleaseTest(TemporaryDirectoryTest):
 
     def test_crate_tests_that_do_not_compile_fail_their_suite(self):
         mock.patch.object(programs, "build_tests", side_effect=CheckError("broken")).start()
-        self.assertEqual(main.run_release([Suite("unit", "", cores=1, runs_crate_tests=True)], self.passes(), "HEAD"), 1)
+        self.assertEqual(main.run_release([Suite("unit", "", cores=1, runs_crate_tests=True)], self.passes()), 1)
+
+
+class MarkdownTest(unittest.TestCase):
+    def test_suites_depend_on_the_markdown_that_is_compiled_into_their_programs(self):
+        def readers(source):
+            if source.startswith("tests/tests/"):
+                program = Path(source).parts[2].removesuffix(".rs")
+                return [suite for suite in suites.ALL if suites.needs_program(suite, program)]
+            is_crate_test = re.search(r"/tests(/|\.rs$)", source)
+            return [suite for suite in suites.ALL if suite.runs_crate_tests or not is_crate_test]
+
+        included = [
+            (source, os.path.normpath(Path(source).parent / page))
+            for source in source_files()
+            if source.endswith(".rs")
+            for page in re.findall(r'include_(?:str|bytes)!\(\s*"([^"]+\.md)"', (ROOT / source).read_text())
+        ]
+        self.assertTrue(included)
+        missing = [(suite.name, page) for source, page in included for suite in readers(source) if not suite.depends_on(page)]
+        self.assertEqual(missing, [], "add these to `markdown` or EMBEDDED_MARKDOWN in suites.py")
+
+    def test_every_pattern_names_a_file(self):
+        patterns = {*suites.EMBEDDED_MARKDOWN, *(pattern for suite in suites.ALL for pattern in suite.markdown)}
+        pages = [name for name in source_files() if name.endswith(".md")]
+        self.assertEqual([pattern for pattern in patterns if not fnmatch.filter(pages, pattern)], [])
 
 
 class InstallTest(TemporaryDirectoryTest):
