@@ -18,7 +18,8 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
   tests/run             the default suites, which need neither root nor a server
   tests/run extended    the other suites of CI, which install servers with apt-get
-  tests/run release     all suites, except those that have passed with the same files; `full` is another name for it
+  tests/run release     all that a release needs, except those that have passed with the same files; also named `full`
+  tests/run weekly      third-party servers and benchmarks, which block no release
   tests/run SUITE...    only these"""
 
 
@@ -81,8 +82,14 @@ def summarise(results: list[SuiteResult], seconds: float) -> int:
 
 
 def parse_arguments() -> tuple[list[Suite], argparse.Namespace]:
-    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "release": suites.RELEASE}
-    groups = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.OTHERS + suites.ON_REQUEST}
+    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "release": suites.RELEASE, "weekly": suites.WEEKLY}
+    groups = {
+        "default": suites.DEFAULT,
+        "extended": suites.EXTENDED,
+        "other release": suites.OTHERS,
+        "weekly": suites.WEEKLY,
+        "other": suites.ON_REQUEST,
+    }
     listing = "\n\n".join(
         f"{group} suites:\n" + "\n".join(f"  {suite.name:15}{suite.summary}" for suite in members)
         for group, members in groups.items()

@@ -104,6 +104,11 @@ SLOW_SERVERS = tuple(
         *("*_heartbeat", "*_writes", "pgbouncer"),
     )
 )
+# The tests of tests/states that a release needs: the failovers, and the consistency of the tables.
+GATED_STATES = tuple(
+    f"servers::states::{name}"
+    for name in ("mariadb_failover", "group_replication_primary", "postgresql_failover", "redis_failover", "table_*")
+)
 # Scenarios that start every SDK.
 EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
 # It waits until a connection is a minute old.
@@ -281,8 +286,18 @@ OTHERS = [
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap", "faketime"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "java-2", "kubernetes", "prometheus"),
         ),
-        tests=("servers::*", "primary::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
-        excluded_tests=("servers::states::*", *QUICK_PRIMARY),
+        tests=("servers::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
+        excluded_tests=("servers::states::*", "servers::failover::*"),
+    ),
+    Suite(
+        "failovers",
+        "failovers of MariaDB, MySQL, PostgreSQL and Redis, judged by real clients",
+        cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
+        # Only `slow-servers` installs MySQL.
+        tools=("mariadb", "postgresql", "redis", "states", "slow-servers", "python-3", "java-2", "dns", "prometheus"),
+        tests=("primary::*", "servers::failover::*", *GATED_STATES),
+        excluded_tests=QUICK_PRIMARY,
     ),
     Suite(
         "all-sdks",
@@ -339,17 +354,6 @@ OTHERS = [
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", cores=OWN_CORES, tools=("dubbo",), tests=("dubbo::*",)),
     Suite(
-        "states",
-        "checks and recipes against real servers in their bad states",
-        cores=OWN_CORES,
-        markdown=SERVER_MARKDOWN,
-        tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
-        tests=("servers::states::*",),
-        excluded_tests=SLOW_SERVERS,
-        # They mostly wait for timeouts.
-        threads=10,
-    ),
-    Suite(
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
         cores=1,
@@ -365,15 +369,6 @@ OTHERS = [
         tools=("java-3", "go-grpc", "python-http", "python-3"),
         tests=("clients::drills::*",),
         steps=(scenarios.drill_table,),
-    ),
-    Suite(
-        "bench",
-        "the benchmarks' own tests, and their short form, which shows that they run",
-        cores=OWN_CORES,
-        markdown=ALL_MARKDOWN,
-        tools=("nftables",),
-        build=(scenarios.build_benchmark_tests, scenarios.build_benchmarks),
-        steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
     ),
     Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
     # At the lowest priority, beside the other suites of `release`, it would run into its timeout.
@@ -403,21 +398,6 @@ OTHERS = [
         tests=("production::bindings::*",),
     ),
     Suite(
-        "gateway",
-        "Spring Cloud Gateway in front of 2,000 services",
-        cores=OWN_CORES,
-        tools=("spring-gateway",),
-        tests=("clients::gateway::*",),
-    ),
-    Suite(
-        "slow-states",
-        "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
-        cores=OWN_CORES,
-        markdown=SERVER_MARKDOWN,
-        tools=("mariadb", "postgresql", "pg-cron", "pgbouncer", "dubbo", "recipes", "states", "slow-servers"),
-        tests=SLOW_SERVERS,
-    ),
-    Suite(
         "restarts",
         "30 restarts of a node and of a cluster under 20 Java providers; restarts under the subscribers of three SDKs",
         cores=OWN_CORES,
@@ -438,6 +418,46 @@ OTHERS = [
 ]
 RELEASE = [suite for suite in DEFAULT + EXTENDED + OTHERS if all(other.covers != suite.name for other in OTHERS)]
 
+# A report that blocks nothing. These mainly test other people's servers, or measure.
+WEEKLY = [
+    Suite(
+        "states",
+        "checks and recipes against real servers in their bad states",
+        cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
+        tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
+        tests=("servers::states::*",),
+        excluded_tests=(*SLOW_SERVERS, *GATED_STATES),
+        # They mostly wait for timeouts.
+        threads=10,
+    ),
+    Suite(
+        "slow-states",
+        "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
+        cores=OWN_CORES,
+        markdown=SERVER_MARKDOWN,
+        tools=("mariadb", "postgresql", "pg-cron", "pgbouncer", "dubbo", "recipes", "states", "slow-servers"),
+        tests=SLOW_SERVERS,
+        excluded_tests=GATED_STATES,
+    ),
+    Suite(
+        "gateway",
+        "Spring Cloud Gateway in front of 2,000 services",
+        cores=OWN_CORES,
+        tools=("spring-gateway",),
+        tests=("clients::gateway::*",),
+    ),
+    Suite(
+        "bench",
+        "the benchmarks' own tests, and their short form, which shows that they run",
+        cores=OWN_CORES,
+        markdown=ALL_MARKDOWN,
+        tools=("nftables",),
+        build=(scenarios.build_benchmark_tests, scenarios.build_benchmarks),
+        steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
+    ),
+]
+
 # These are in no tier, because they download compilers or advisories from the internet.
 ON_REQUEST = [
     Suite(
@@ -457,7 +477,7 @@ ON_REQUEST = [
         steps=(checks.crate_advisories, console.npm_advisories),
     ),
 ]
-ALL = DEFAULT + EXTENDED + OTHERS + ON_REQUEST
+ALL = DEFAULT + EXTENDED + OTHERS + WEEKLY + ON_REQUEST
 
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
@@ -499,7 +519,7 @@ HEAVY_THREADS = 2
 EXCLUSIVE = ("production::accidents::*", "cluster::forwarding::*")
 
 # The tests that the default tier leaves to other suites.
-NAMED_TESTS = [pattern for suite in EXTENDED + OTHERS for pattern in suite.tests]
+NAMED_TESTS = [pattern for suite in EXTENDED + OTHERS + WEEKLY for pattern in suite.tests]
 
 
 def needs_program(suite: Suite, name: str) -> bool:
@@ -527,4 +547,4 @@ def threads(suite: Suite, program: Program, load: Load, scale: int) -> int:
 
 def all_patterns() -> list[str]:
     selections = (suite.tests + suite.excluded_tests for suite in DEFAULT + EXTENDED + ON_REQUEST)
-    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for patterns in selections for pattern in patterns)]
+    return [*CPU_HEAVY, *EXCLUSIVE, *GATED_STATES, *(pattern for patterns in selections for pattern in patterns)]

@@ -187,6 +187,20 @@ class InstallTest(TemporaryDirectoryTest):
         names = {name for suite in suites.RELEASE for name in (suite.name, suite.covers) if name}
         self.assertEqual(names, {suite.name for suite in suites.DEFAULT + suites.EXTENDED + suites.OTHERS})
 
+    def test_the_failovers_block_a_release_and_other_servers_do_not(self):
+        sections = ("mariadb_failover", "group_replication_primary", "postgresql_failover", "redis_failover")
+        gated = {"failover::redis", *(f"states::{name}" for name in sections)}
+        reported = {"states::kafka", "states::nginx"}
+        servers = programs.Program("servers", Path(), Path(), tuple(gated | reported))
+        primary = programs.Program("primary", Path(), Path(), ("postgres::former_primary_gets_no_row",))
+
+        def selected(tier, program):
+            return sorted(test for suite in tier for load in suites.Load for test in suites.select(suite, program, load))
+
+        self.assertEqual(selected(suites.RELEASE, servers), sorted(gated))
+        self.assertEqual(selected(suites.RELEASE, primary), list(primary.tests))
+        self.assertEqual(selected(suites.WEEKLY, servers), sorted(reported))
+
     def test_a_package_is_announced_first_and_may_remove_no_other(self):
         for name in ("bash", "dirname", "env", "mkdir", "tail"):
             (self.directory / name).symlink_to(shutil.which(name))
