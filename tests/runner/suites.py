@@ -231,7 +231,16 @@ EXTENDED = [
         # The log then shows each seed as it runs.
         environment=(("RUST_TEST_NOCAPTURE", "1"),),
     ),
-    # These use about one core each.
+    # These use about one core each, so two run at once. `cli` comes first, so that it never runs last and alone.
+    Suite(
+        "cli",
+        "the command line, and shipping plugins through a real OCI registry",
+        cores=1,
+        markdown=("host/docs/operations/migrating-from-nacos.md",),
+        scales=True,
+        tools=("oci-registry",),
+        tests=("cli::*",),
+    ),
     Suite(
         "sdks",
         "every feature of the Java 1.4, Java 2 and Go SDKs; logins and TLS; the admin SDK",
@@ -318,15 +327,6 @@ OTHERS = [
         markdown=MANUAL_MARKDOWN,
         scales=True,
         tests=("tutorial::*", "plugin_check::*"),
-    ),
-    Suite(
-        "cli",
-        "the command line, and shipping plugins through a real OCI registry",
-        cores=1,
-        markdown=("host/docs/operations/migrating-from-nacos.md",),
-        scales=True,
-        tools=("oci-registry",),
-        tests=("cli::*",),
     ),
     Suite(
         "languages",
