@@ -7,6 +7,9 @@ from . import programs
 from .commands import MUSTER, ROOT, TARGET, run
 from .programs import Program, Totals
 
+# At the lowest priority, the seeds may get little CPU until all other suites have ended.
+SEEDS_TIMEOUT_SECONDS = 4 * 60 * 60
+
 
 def clear_sdk_results() -> None:
     shutil.rmtree(TARGET / "clients" / "results", ignore_errors=True)
@@ -40,7 +43,7 @@ def drill_table() -> None:
 
 def simulation_seeds() -> Totals:
     command = ["cargo", "test", "--locked", "--package=muster-core", "--test=cluster"]
-    return programs.run_logged(command, ROOT, {"SEEDS": "300"}, "seeds", expected=None)
+    return programs.run_logged(command, ROOT, {"SEEDS": "300"}, "seeds", expected=None, timeout_seconds=SEEDS_TIMEOUT_SECONDS)
 
 
 def build_benchmarks() -> None:

@@ -348,11 +348,11 @@ OTHERS = [
     Suite(
         "spring",
         "Spring Cloud Alibaba applications, and Muster's reader against Spring's parsers and binder",
-        cores=OWN_CORES,
+        cores=1,
         tools=("spring-cloud", "ldap"),
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
-    Suite("dubbo", "Dubbo 3 providers and consumers", cores=OWN_CORES, tools=("dubbo",), tests=("dubbo::*",)),
+    Suite("dubbo", "Dubbo 3 providers and consumers", cores=1, tools=("dubbo",), tests=("dubbo::*",)),
     Suite(
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
@@ -371,11 +371,12 @@ OTHERS = [
         steps=(scenarios.drill_table,),
     ),
     Suite("rustdoc", "the documentation of all crates", cores=BACKGROUND, steps=(checks.rustdoc,)),
-    # At the lowest priority, beside the other suites of `release`, it would run into its timeout.
+    # It runs in virtual time, so it can use what the suites with elections leave idle. It is the last background suite,
+    # because those run one after another.
     Suite(
         "seeds",
         "more seeds of the cluster simulation",
-        cores=OWN_CORES,
+        cores=BACKGROUND,
         markdown=("host/docs/reference/limits.md",),
         steps=(scenarios.simulation_seeds,),
     ),
@@ -400,7 +401,8 @@ OTHERS = [
     Suite(
         "restarts",
         "30 restarts of a node and of a cluster under 20 Java providers; restarts under the subscribers of three SDKs",
-        cores=OWN_CORES,
+        # It mostly waits, and double reconnects show only on a busy machine.
+        cores=1,
         tools=("java-2", "java-3", "go-grpc", "python-3", "faketime"),
         tests=("clients::restarts::*",),
     ),
