@@ -51,7 +51,8 @@ class Passes:
         return {name: blob for blob, _, name in entries}
 
     def _git(self, *arguments: str) -> str:
-        return output("git", *arguments, cwd=self._checkout).rstrip()
+        # Otherwise `git status` locks the index, and a commit at that moment fails.
+        return output("git", "--no-optional-locks", *arguments, cwd=self._checkout).rstrip()
 
 
 def input_hash(suite: Suite, tree: dict[str, str] | None) -> str | None:
