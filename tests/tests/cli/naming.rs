@@ -47,7 +47,7 @@ pub(super) fn write(node: &Node, text: &str) {
     std::fs::write(node.directory().join("services.toml"), text).expect("written");
 }
 
-/// Starts a node whose checks never run during a test.
+/// Starts a node whose checks never run during a test, except in a service that records its primary.
 pub(super) fn unchecked(config: Config) -> Node {
     Node::with(config.text("health", "first-delay", "1h"))
 }
@@ -242,7 +242,14 @@ fn apply_plans_converges_and_deletes_only_when_asked() {
     assert_eq!(json(&node, "service list"), json!([]));
     let output = exits(&node, 0, "apply services.toml");
     assert!(output.contains("4 changes made") && !output.contains("Marked-Secret"), "{output}");
-    assert_eq!(hosts(&node, "db")[0]["weight"], 2.0);
+    // A new MYSQL check probes at once, despite `first-delay`, and nothing listens at these addresses.
+    let wait_for_rows = |rows: &str| {
+        eventually(DEADLINE, || {
+            let list = exits(&node, 0, "instance list db");
+            ensure(list.contains(rows), || format!("no {rows:?} in\n{list}"))
+        });
+    };
+    wait_for_rows("127.0.0.5:3306 DEFAULT unhealthy yes 2 zone=a\n127.0.0.6:3306 DEFAULT unhealthy yes 1 -");
     let log = audit_log(&node);
     prints(&node, 0, "apply services.toml --prune", "no changes");
     assert_eq!(audit_log(&node), log);
@@ -259,12 +266,7 @@ fn apply_plans_converges_and_deletes_only_when_asked() {
     write(&node, &SERVICES.replace("Secret-1", "Secret-2").replace("weight = 2", "weight = 3"));
     prints(&node, 0, "apply services.toml", "weight 9 -> 3, zone b -> a\n1 change made");
     prints(&node, 0, "apply services.toml", "no changes");
-    prints(
-        &node,
-        0,
-        "instance list db",
-        "yes 3 rack=1 zone=a\n127.0.0.6:3306 DEFAULT pending no 1 -\n127.0.0.7",
-    );
+    wait_for_rows("yes 3 rack=1 zone=a\n127.0.0.6:3306 DEFAULT unhealthy no 1 -\n127.0.0.7");
 
     let pruned = json(&node, "apply services.toml --prune");
     let changes = pruned["changes"].as_array().expect("a list").iter();
@@ -272,8 +274,8 @@ fn apply_plans_converges_and_deletes_only_when_asked() {
     let expected =
         [["update", "127.0.0.5:3306", "done"], ["delete", "127.0.0.7:3306", "done"], ["delete", "B", "done"]];
     assert_eq!(json!(changes), json!(expected));
-    let left = hosts(&node, "db");
-    assert_eq!((&left[0]["metadata"], &left[1]), (&json!({"zone": "a"}), &Value::Null));
+    wait_for_rows("yes 3 zone=a\n127.0.0.6:3306 DEFAULT unhealthy no 1 -");
+    assert!(!exits(&node, 0, "instance list db").contains("127.0.0.7"));
 }
 
 #[test]
