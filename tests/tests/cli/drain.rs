@@ -1,7 +1,7 @@
 //! `muster instance drain`.
 
 use super::approval::muster;
-use super::naming::{exits, prints, unchecked};
+use super::naming::{LASTING, exits, prints, unchecked};
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::wait::ensure;
@@ -151,8 +151,8 @@ fn a_departed_copy_or_another_protocol_is_no_replacement() {
         node.send(&Request::new("PUT", "/nacos/v3/admin/muster/seeds").json(&body)).data();
     };
     copy(json!([{"ip": "127.0.0.6", "port": 80}]));
-    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
-    exits(&node, 0, "instance register web 127.0.0.7:20880 --ephemeral -m protocol=dubbo");
+    exits(&node, 0, &format!("instance register web 127.0.0.5:80 {LASTING}"));
+    exits(&node, 0, &format!("instance register web 127.0.0.7:20880 {LASTING} -m protocol=dubbo"));
     exits(&node, 0, "instance drain 127.0.0.5 --dry-run");
     prints(&node, 1, "instance drain 127.0.0.7", "other instances: 2 with another protocol)");
     copy(json!([]));
@@ -164,22 +164,21 @@ fn a_departed_copy_or_another_protocol_is_no_replacement() {
 #[test]
 fn a_drain_until_undo_outlasts_restarts_and_covers_new_instances() {
     let mut node = unchecked(Config::new());
-    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
+    exits(&node, 0, &format!("instance register web 127.0.0.5:80 {LASTING}"));
     prints(&node, 1, "instance drain 127.0.0.5 --until-undo", "no healthy instance left");
     prints(&node, 1, "instance drain 127.0.0.9 --until-undo", "or pass --force");
     prints(&node, 2, "instance drain 127.0.0.5:80 --until-undo", "omit the port");
-    exits(&node, 0, "instance register web 127.0.0.6:80 --ephemeral");
+    exits(&node, 0, &format!("instance register web 127.0.0.6:80 {LASTING}"));
     prints(&node, 0, "instance drain 127.0.0.5 --until-undo", "host 127.0.0.5 in namespace * lasts until");
     exits(&node, 0, "instance deregister web 127.0.0.5:80");
     exits(&node, 0, "instance drain 127.0.0.5 --until-undo");
 
     node.kill();
     node.start_again();
-    for instance in
-        ["web 127.0.0.5:81 --ephemeral", "web 127.0.0.6:80 --ephemeral", "db 127.0.0.5:90 -n prod"]
-    {
-        exits(&node, 0, &format!("instance register {instance}"));
+    for address in ["127.0.0.5:81", "127.0.0.6:80"] {
+        exits(&node, 0, &format!("instance register web {address} {LASTING}"));
     }
+    exits(&node, 0, "instance register db 127.0.0.5:90 -n prod");
     let all = || [listed(&node, "web"), listed(&node, "db&namespaceId=prod")].concat();
     assert_eq!(all(), ["127.0.0.6:80"]);
     prints(&node, 0, "status", "host 127.0.0.5 in namespace * is drained since");
@@ -193,7 +192,7 @@ fn a_drain_until_undo_outlasts_restarts_and_covers_new_instances() {
 
     exits(&node, 0, "instance deregister web 127.0.0.5:81");
     prints(&node, 0, "instance drain 127.0.0.5 --undo", "Enabled 127.0.0.5:90 in db");
-    exits(&node, 0, "instance register web 127.0.0.5:82 --ephemeral");
+    exits(&node, 0, &format!("instance register web 127.0.0.5:82 {LASTING}"));
     assert!(all().contains(&"127.0.0.5:82".into()) && all().contains(&"127.0.0.5:90".into()), "{:?}", all());
 }
 
@@ -225,7 +224,7 @@ fn a_drain_until_undo_covers_only_the_namespaces_of_its_caller() {
 fn enabling_an_address_between_two_processes_succeeds() {
     let node = unchecked(Config::new());
     for address in ["127.0.0.5:80", "127.0.0.6:80"] {
-        exits(&node, 0, &format!("instance register web {address} --ephemeral"));
+        exits(&node, 0, &format!("instance register web {address} {LASTING}"));
     }
     exits(&node, 0, "instance drain 127.0.0.5:80");
     exits(&node, 0, "instance deregister web 127.0.0.5:80");

@@ -2,7 +2,8 @@
 
 use super::DEADLINE;
 use super::import::start;
-use super::naming::{exits, prints, unchecked};
+use super::naming::{self, exits, prints, unchecked};
+use super::wait::wait_for_output;
 use muster_tests::grpc::SETUP;
 use muster_tests::nacos::{MockNacos, NACOS_3, PASSWORD};
 use muster_tests::process::{Process, wait_for_line};
@@ -257,8 +258,8 @@ fn instance_is_not_ready_while_the_link_cannot_copy_it() {
     exits(&node, 0, &format!("instance wait web 127.0.0.1:{port}"));
     wait_for_ports(&nacos, "web", &[port]);
     drop(link);
-    let wait = format!("instance wait web 127.0.0.1:{port} --timeout 25s");
-    prints(&node, 1, &wait, "the link has not copied it to Nacos");
+    let wait = naming::start(&node, &format!("instance wait web 127.0.0.1:{port}"));
+    wait_for_output(&wait, "the link has not copied it to Nacos");
 }
 
 #[test]

@@ -12,6 +12,10 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Options of `instance register` for an ephemeral instance that outlives the test without heartbeats.
+pub(super) const LASTING: &str =
+    "--ephemeral -m preserved.heart.beat.timeout=900000 -m preserved.ip.delete.timeout=900000";
+
 pub(super) fn start(node: &Node, line: &str) -> Process {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let mut command = Command::new(binary());
@@ -194,9 +198,8 @@ fn overrides_end_with_a_removal_and_outlive_a_deregistration_through_nacos_api()
 fn failed_check_is_explained_and_survives_a_reset() {
     let (node, target) = (Node::with(Config::new().append(NAMED_CHECK)), HttpTarget::open(404));
     let instance = format!("web-1 127.0.0.1:{}", target.port);
-    let timeouts = "-m preserved.heart.beat.timeout=900000 -m preserved.ip.delete.timeout=900000";
     exits(&node, 0, "service create web-1 --ephemeral");
-    exits(&node, 0, &format!("instance register {instance} --ephemeral {timeouts}"));
+    exits(&node, 0, &format!("instance register {instance} {LASTING}"));
     let show = || json(&node, &format!("instance show {instance}"));
     eventually(DEADLINE, || ensure(show()["healthy"] == false, || node.log()));
     let agent = ("user-agent".to_owned(), "Muster-Health-Check".to_owned());
@@ -422,7 +425,7 @@ fn persistent_instance_keeps_its_health_until_a_command_sets_it() {
         assert_eq!(json(&node, "instance show db 127.0.0.5:80")["healthy"], is_healthy);
     }
     prints(&node, 1, "instance set-health db 127.0.0.6:80 healthy", "has no instance");
-    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
+    exits(&node, 0, &format!("instance register web 127.0.0.5:80 {LASTING}"));
     prints(&node, 1, "instance set-health web 127.0.0.5:80 unhealthy", "is ephemeral");
 }
 
@@ -430,7 +433,7 @@ fn persistent_instance_keeps_its_health_until_a_command_sets_it() {
 fn deregistration_of_the_wrong_kind_is_acknowledged_and_reported() {
     let node = unchecked(Config::new());
     exits(&node, 0, "instance register db 127.0.0.5:80");
-    exits(&node, 0, "instance register web 127.0.0.6:80 --ephemeral");
+    exits(&node, 0, &format!("instance register web 127.0.0.6:80 {LASTING}"));
     node.delete("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.9&port=80").ok();
     assert!(!exits(&node, 0, "status").contains("removed nothing"), "no such instance is left");
 

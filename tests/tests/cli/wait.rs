@@ -2,7 +2,7 @@
 
 use super::DEADLINE;
 use super::approval::muster;
-use super::naming::{exits, json, prints, start};
+use super::naming::{LASTING, exits, json, prints, start};
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::process::Process;
 use muster_tests::target::HttpTarget;
@@ -14,7 +14,7 @@ fn quick() -> Config {
 }
 
 #[track_caller]
-fn wait_for_output(command: &Process, text: &str) {
+pub(super) fn wait_for_output(command: &Process, text: &str) {
     eventually(DEADLINE, || ensure(command.log.text().contains(text), || command.log.text()));
 }
 
@@ -23,14 +23,13 @@ fn a_broken_release_fails_the_wait_and_replaces_nothing_until_it_passes() {
     let node = Node::with(quick());
     let targets = [200, 503].map(HttpTarget::open);
     let [old, new] = targets.each_ref().map(|target| format!("127.0.0.1:{}", target.port));
-    let lasting = "--ephemeral -m preserved.heart.beat.timeout=600000 -m preserved.ip.delete.timeout=600000";
-    exits(&node, 0, &format!("instance register web {old} {lasting}"));
+    exits(&node, 0, &format!("instance register web {old} {LASTING}"));
     let first = start(&node, &format!("instance wait web {old}"));
     wait_for_output(&first, "no check covers it");
     exits(&node, 0, "check bind HTTP path=/health -n public --readiness");
     wait_for_output(&first, "is ready");
 
-    exits(&node, 0, &format!("instance register web {new} {lasting}"));
+    exits(&node, 0, &format!("instance register web {new} {LASTING}"));
     eventually(DEADLINE, || {
         let output = exits(&node, 1, &format!("instance wait web {new} --timeout 500ms"));
         ensure(output.contains("last verdict: failed") && output.contains("503"), || output)
