@@ -23,7 +23,7 @@ mod world;
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::{Absence, Accident, FaultPlan, Invariant, World};
+use world::{Absence, Accident, Evaluations, FaultPlan, Invariant, World};
 
 /// Returns the seeds of each scenario. The variable `SEEDS` sets their number, or a range.
 #[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
@@ -39,7 +39,7 @@ fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
 }
 
 /// Runs every seed, and reports those that failed.
-fn for_each_seed(name: &str, run: impl Fn(u64)) {
+fn for_each_seed(name: &str, run: impl Fn(u64) -> Evaluations) {
     let failed: Vec<_> =
         seeds().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();
     assert!(

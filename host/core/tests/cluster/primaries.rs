@@ -17,7 +17,7 @@ const A_WHILE: u64 = 25_000;
 fn writers_get_one_primary_through_random_failovers() {
     for_each_seed("failovers", |seed| {
         let nodes = if seed.is_multiple_of(4) { 5 } else { 3 };
-        World::new(seed, FaultPlan { nodes, skew: 20_000 * (seed % 2), ..CALM }).run_failovers();
+        World::new(seed, FaultPlan { nodes, skew: 20_000 * (seed % 2), ..CALM }).run_failovers()
     });
 }
 

@@ -19,7 +19,7 @@ const ALL_IDS: &[Ids] = &[Ids::OfServers, Ids::OfHistories];
 #[test]
 fn lists_follow_the_data_through_random_failovers() {
     for_each_seed("replication", |seed| {
-        World::new(seed, FaultPlan { skew: 20_000 * (seed % 2), ..CALM }).run_replication();
+        World::new(seed, FaultPlan { skew: 20_000 * (seed % 2), ..CALM }).run_replication()
     });
 }
 

@@ -1,7 +1,8 @@
 //! Members that return after the others have forgotten what was removed meanwhile.
 
-use super::invariants::{Invariant, assert_invariant};
-use super::{ACTIVE_PERIOD, Event, InjectedBug, Packet, SimNode, World, service};
+use super::exemptions::Exemption;
+use super::invariants::Invariant;
+use super::{ACTIVE_PERIOD, Evaluations, Event, InjectedBug, Packet, SimNode, World, service};
 use muster_core::cluster::DistroMessage;
 use muster_core::cluster::fitness::Fitness;
 use muster_core::naming::ServiceSnapshot;
@@ -66,13 +67,18 @@ fn loyal_service(node: usize) -> ServiceKey {
     service(100 + node)
 }
 
+/// Returns the service of the instances that end during the absence.
+fn doomed_service() -> ServiceKey {
+    service(1)
+}
+
 fn has_doomed(list: &ServiceSnapshot) -> bool {
     list.instances.iter().any(|instance| instance.ip == DOOMED_IP)
 }
 
 impl World {
     /// Takes one node, several or all away while clients come and go.
-    pub(crate) fn run_absence(mut self, kind: Absence) {
+    pub(crate) fn run_absence(mut self, kind: Absence) -> Evaluations {
         let nodes = self.plan.nodes;
         let away = if self.up_to(1) == 0 { 1 } else { 1 + self.up_to(nodes as u64 - 1) as usize };
         self.absence = AbsenceState { kind: Some(kind), away, ..AbsenceState::default() };
@@ -98,9 +104,13 @@ impl World {
         self.heal();
         self.absence.returned_at = Some(self.now);
         let delay = self.up_to(20_000);
-        if matches!(kind, Absence::Frozen | Absence::Suspended) && away < nodes {
+        // Only a member that was frozen beside a member of this release learns so soon that it is behind.
+        let must_notice = matches!(kind, Absence::Frozen | Absence::Suspended) && away < nodes;
+        if must_notice {
             self.run_for(NOTICED_WITHIN);
-            self.assert_no_old_list_is_served();
+        }
+        if kind != Absence::ClockStep {
+            self.assert_no_old_list_is_served(must_notice);
         }
         self.run_for(delay);
         if kind == Absence::Suspended {
@@ -116,14 +126,16 @@ impl World {
         }
         self.run_for(1_000);
         self.assert_no_write_lost();
+        self.evaluations
     }
 
-    /// Asserts that the members which were suspended list nothing that has ended, unless they refuse clients.
-    fn assert_no_old_list_is_served(&self) {
+    /// Asserts that the members which were away list nothing that has ended, unless they refuse clients.
+    fn assert_no_old_list_is_served(&self, must_have_noticed: bool) {
         let returned = self.nodes[..self.absence.away].iter().flatten();
-        for (index, node) in returned.enumerate().filter(|(_, node)| !node.is_reloading) {
-            let is_outdated = node.published.values().any(|list| has_doomed(list));
-            assert_invariant(Invariant::AbsenceRevivesNothing, !is_outdated, || {
+        let cases = [(Exemption::LongAbsence, !must_have_noticed)];
+        for (index, node) in returned.enumerate() {
+            let is_outdated = !node.is_reloading && node.published.values().any(|list| has_doomed(list));
+            self.assert_unless_exempt(Invariant::AbsenceRevivesNothing, !is_outdated, &cases, || {
                 format!("node {index} serves its old lists at {}", self.now)
             });
         }
@@ -139,8 +151,9 @@ impl World {
 
     fn add_doomed(&mut self, node: usize, number: u16) {
         let port = 100 + number;
-        self.add_instance(node, &ClientId::address(DOOMED_IP, port, true), &service(1), DOOMED_IP, port);
-        self.add_instance(node, &connection("doomed", node), &service(1), DOOMED_IP, port + 100);
+        let address = ClientId::address(DOOMED_IP, port, true);
+        self.add_instance(node, &address, &doomed_service(), DOOMED_IP, port);
+        self.add_instance(node, &connection("doomed", node), &doomed_service(), DOOMED_IP, port + 100);
     }
 
     fn end_doomed_connections(&mut self) {
@@ -228,10 +241,13 @@ impl World {
         let Some(sim_node) = &self.nodes[node] else { return };
         let Some(previous) = sim_node.published.get(&list.key) else { return };
         let detail = || format!("{kind:?} of {away}: node {node}, {} at {}", list.key, self.now);
-        let is_revived = node >= away && has_doomed(list) && !has_doomed(previous);
-        assert_invariant(Invariant::AbsenceRevivesNothing, !is_revived, detail);
+        if list.key == doomed_service() && !has_doomed(previous) {
+            let cases = [(Exemption::LongAbsence, node < away)];
+            self.assert_unless_exempt(Invariant::AbsenceRevivesNothing, !has_doomed(list), &cases, detail);
+        }
         let has_provider = list.key == self.stable || list.key == loyal_service(node);
-        let is_emptied = list.instances.is_empty() && !previous.instances.is_empty();
-        assert_invariant(Invariant::NoEmptyPush, !(has_provider && is_emptied), detail);
+        if has_provider && !previous.instances.is_empty() {
+            self.assert_invariant(Invariant::NoEmptyPush, !list.instances.is_empty(), detail);
+        }
     }
 }

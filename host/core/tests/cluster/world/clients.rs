@@ -69,22 +69,25 @@ impl World {
             let beat = Heartbeat { ip: ip.to_owned(), port: port.parse().unwrap(), instance: None };
             let reply =
                 self.step(node, |naming, now| naming.beat(now, &service(index), beat)).unwrap().unwrap();
+            self.assert_beating_instance_known(client, index, reply.known);
             if !reply.known {
-                self.assert_expiry_is_allowed(client, index);
                 self.register(node, client, index);
             }
         }
     }
 
     /// An instance with heartbeats is never unknown, once its registration has had time to spread.
-    fn assert_expiry_is_allowed(&self, client: usize, index: usize) {
+    fn assert_beating_instance_known(&self, client: usize, index: usize, is_known: bool) {
         let since = self.http[client].registered[&index];
         let spread_at = since + PROPAGATION_DELAY;
-        // The client registers again now, which ends the exemption.
+        if self.now < spread_at {
+            return;
+        }
+        // A client that is unknown registers again, which ends the exemption.
         let is_lost = self.crashes.iter().any(|at| *at >= since && (*at < spread_at || self.plan.blackouts));
         self.assert_unless_exempt(
             Invariant::HeartbeatsPreventExpiry,
-            self.now < spread_at,
+            is_known,
             &[(Exemption::WriteLostInACrash, is_lost)],
             || format!("client {client} at {}", self.now),
         );

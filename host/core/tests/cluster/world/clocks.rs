@@ -1,6 +1,6 @@
 //! The list times of the simulated nodes, and a node that has served lists with a clock that was far ahead.
 
-use super::{EPOCH, Event, InjectedBug, World};
+use super::{EPOCH, Evaluations, Event, InjectedBug, World};
 use muster_core::Millis;
 use muster_core::naming::{CLOCK_TOLERANCE, CatchUp, ListTimeFloor, PUSH_DELAY};
 
@@ -16,12 +16,12 @@ impl World {
     /// Runs with one node whose list time jumps ahead. The others can read it only some time later.
     ///
     /// In all other runs, nodes read no list times, as beside members of an older release.
-    pub(crate) fn run_with_wrong_clock(mut self) {
+    pub(crate) fn run_with_wrong_clock(mut self) -> Evaluations {
         let node = self.up_to(self.plan.nodes as u64 - 1) as usize;
         let delay = 20_000 + self.up_to(60_000);
         let error = CLOCK_ERRORS[self.up_to(2) as usize];
         self.schedule(delay, Event::WrongClock { node, error });
-        self.run();
+        self.run()
     }
 
     pub(super) fn list_time(&self, node: usize) -> Millis {
@@ -33,7 +33,7 @@ impl World {
     pub(super) fn serve_with_wrong_clock(&mut self, node: usize, error: u64) {
         self.raise_list_time(node, self.list_time(node) + Millis(error));
         let unread_time = self.up_to(MAX_UNREAD_TIME);
-        self.allow_subscribers_until(self.now + unread_time + PUSH_DELAY.0);
+        self.allow_clock_lag_until(self.now + unread_time + PUSH_DELAY.0);
         self.schedule(unread_time, Event::ReadListTimes);
     }
 

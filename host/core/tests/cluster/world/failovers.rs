@@ -1,15 +1,15 @@
 //! Random failovers of a database, while members crash, are cut off and lose writes.
 
-use super::World;
 use super::databases::Server;
 use super::replication::Ids;
+use super::{Evaluations, World};
 
 const PORTS: u64 = 3;
 /// Number of random changes after the first failover. They take about eight minutes, which outlasts every timer.
 const CHANGES: usize = 60;
 
 impl World {
-    pub(crate) fn run_failovers(mut self) {
+    pub(crate) fn run_failovers(mut self) -> Evaluations {
         let passes_replicas = self.up_to(3) == 0;
         self.start_databases(true, passes_replicas);
 
@@ -39,10 +39,11 @@ impl World {
         self.wait(30_000);
         self.choose_server(port);
         self.assert_writers_follow(port);
+        self.evaluations
     }
 
     /// Fails over as tools do, with the accidents that follow. The members may miss any part of it.
-    pub(crate) fn run_replication(mut self) {
+    pub(crate) fn run_replication(mut self) -> Evaluations {
         let ids = [Ids::OfServers, Ids::OfHistories][self.up_to(1) as usize];
         let passes_replicas = self.up_to(1) == 0;
         self.start_replication(ids, passes_replicas);
@@ -82,6 +83,7 @@ impl World {
             self.wait(15_000);
             assert!(self.readers_at(0).is_none_or(|readers| readers == [1, 2, 3]));
         }
+        self.evaluations
     }
 
     fn change_a_server(&mut self) {

@@ -1,8 +1,10 @@
 //! A service under a check binding, with a pipeline that deploys, drains and stops its processes.
 
+use super::exemptions::Exemption;
 use super::{Event, HOLD_ENDED_AT, InjectedBug, World};
 use muster_core::checks::check_binding::{BindingScope, BoundCheck};
 use muster_core::cluster::NodeId;
+use muster_core::model::listed::Health;
 use muster_core::model::service::{CheckerSettings, ClusterSettings};
 use muster_core::naming::{Heartbeat, ProbeJob, ServiceSnapshot};
 use muster_core::persist::Command;
@@ -36,6 +38,17 @@ pub(crate) enum Accident {
     Outages,
 }
 
+/// Whether a process has entered service, which it does once all nodes have shown it as passing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Admission {
+    #[default]
+    Pending,
+    /// The process is in service, but a record without its pass may still arrive, for this reason.
+    AtRisk(Exemption),
+    /// All nodes have had the pass of the same live registration, and none has missed a later registration.
+    Confirmed,
+}
+
 /// The truth about a process. Its index, plus 1, is the weight of its instance.
 #[derive(Debug, Default)]
 pub(super) struct Process {
@@ -56,10 +69,27 @@ pub(super) struct Process {
     pub(super) replaced_another: Option<u64>,
     /// Whether all nodes were ready at its start, and none listed its address.
     pub(super) has_free_address: bool,
-    /// Whether all nodes have shown it as registered and passing, since it was last a newcomer.
-    pub(super) is_in_service: bool,
+    pub(super) admission: Admission,
     /// Its client, and the node and the incarnation that it has registered with.
     session: Option<(ClientId, usize, u64)>,
+}
+
+impl Process {
+    /// Returns whether the process has entered service, and works at `now`.
+    pub(super) fn serves_at(&self, now: u64) -> bool {
+        self.admission != Admission::Pending && self.works.contains(&now)
+    }
+
+    /// Returns the two exemptions under which the process may lose its pass, and whether each applies.
+    pub(super) fn risks_to_pass(&self) -> [(Exemption, bool); 2] {
+        [Exemption::RetainedPass, Exemption::MissedRegistration]
+            .map(|risk| (risk, self.admission == Admission::AtRisk(risk)))
+    }
+
+    /// Returns whether `listed`, the instance of this process, is unhealthy for lack of heartbeats.
+    pub(super) fn misses_heartbeats(&self, listed: &Listed) -> bool {
+        !self.uses_grpc && !listed.healthy && listed.health() == Health::ReportedDown
+    }
 }
 
 #[derive(Default)]
@@ -282,7 +312,9 @@ impl World {
         let bindings = self.bindings_at(node);
         let incarnation = self.incarnation(node);
         let process = &mut self.fleet.processes[index];
-        process.is_in_service &= !is_newcomer;
+        if is_newcomer && process.admission != Admission::Pending {
+            process.admission = Admission::AtRisk(Exemption::MissedRegistration);
+        }
         process.newcomer_under.take_if(|known| *known != bindings);
         process.replaced_another = process.replaced_another.max(replaces_another.then_some(self.now));
         process.session = Some((client.clone(), node, incarnation));

@@ -1,8 +1,8 @@
 //! Compares what the nodes say about the [fleet](super::fleet) with the truth about its processes.
 
 use super::exemptions::{Exemption, RECOVERS_WITHIN};
-use super::fleet::{FLEET_IP, shop};
-use super::invariants::{Invariant, assert_invariant};
+use super::fleet::{Admission, FLEET_IP, Process, shop};
+use super::invariants::Invariant;
 use super::{EPOCH, FAULT_PERIOD, InjectedBug, PROPAGATION_DELAY, SETTLED_AT, World};
 use muster_core::Listed;
 use muster_core::cluster::DistroMessage;
@@ -70,9 +70,14 @@ impl World {
             },
             _ => false,
         };
-        assert_invariant(Invariant::SteadyInstanceCausesNoWrites, !is_write || self.now < STEADY_AT, || {
-            format!("node {node} at {}: {effect:?}", self.now)
-        });
+        self.assert_no_write_when_steady(is_write, || format!("node {node} at {}: {effect:?}", self.now));
+    }
+
+    #[track_caller]
+    fn assert_no_write_when_steady(&self, is_write: bool, detail: impl FnOnce() -> String) {
+        if self.now >= STEADY_AT {
+            self.assert_invariant(Invariant::SteadyInstanceCausesNoWrites, !is_write, detail);
+        }
     }
 
     /// Notes the registrations in a message that a node sends or receives.
@@ -90,11 +95,7 @@ impl World {
 
     pub(super) fn inspect_write(&self, node: usize, command: &Command) {
         let is_verdict = matches!(command, Command::BatchMetadata { service, .. } if *service == shop());
-        assert_invariant(
-            Invariant::SteadyInstanceCausesNoWrites,
-            !is_verdict || self.now < STEADY_AT,
-            || format!("node {node} at {}: {command:?}", self.now),
-        );
+        self.assert_no_write_when_steady(is_verdict, || format!("node {node} at {}: {command:?}", self.now));
     }
 
     fn assert_calls_and_states(&self, node: usize, list: &ServiceSnapshot) {
@@ -103,8 +104,8 @@ impl World {
             let process = self.fleet.process(instance);
             let detail =
                 || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now);
-            let check = |invariant, holds| assert_invariant(invariant, holds, detail);
-            if is_passing(instance) && !process.has_stopped {
+            let check = |invariant, holds| self.assert_invariant(invariant, holds, detail);
+            if is_passing(instance) {
                 check(Invariant::PassBelongsToItsRegistration, self.fleet.has_passed(process));
             }
             if process.was_failing {
@@ -112,15 +113,28 @@ impl World {
             } else if process.lost.is_some() {
                 check(Invariant::ProbeRevivesNoRetainedInstance, !is_passing(instance));
             }
-            if process.is_in_service && process.works.contains(&self.now) && instance.enabled {
-                check(Invariant::RestartHoldsNothingBack, !list.is_held_back(instance));
-                let cases = [(Exemption::MemberWithoutRoutes, self.may_carry_failure_over())];
+            if !instance.enabled {
+                continue;
+            }
+            if process.serves_at(self.now) {
+                let risks = process.risks_to_pass();
+                let is_admitted = !list.is_held_back(instance);
+                self.assert_unless_exempt(Invariant::RestartHoldsNothingBack, is_admitted, &risks, detail);
+                let cases =
+                    [risks[0], risks[1], (Exemption::MemberWithoutRoutes, self.may_carry_failure_over())];
                 let is_called = called.contains(&instance.port);
                 self.assert_unless_exempt(Invariant::WrongCheckHidesNothing, is_called, &cases, detail);
             }
-            // An HTTP client may be unhealthy because its heartbeats are missing.
-            if instance.enabled && (instance.healthy || process.uses_grpc) {
-                check(Invariant::ReadinessEmptiesNoList, !called.is_empty());
+            let is_unheard = process.misses_heartbeats(instance);
+            // A process that has stopped sends no heartbeats, and rightly gets no calls.
+            if !(is_unheard && process.has_stopped) {
+                let cases = [(Exemption::MissedHeartbeats, is_unheard)];
+                self.assert_unless_exempt(
+                    Invariant::ReadinessEmptiesNoList,
+                    !called.is_empty(),
+                    &cases,
+                    detail,
+                );
             }
         }
     }
@@ -158,9 +172,11 @@ impl World {
         let has_pass = list.instances.iter().any(|one| one.enabled && is_passing(one));
         let works = |state: &ServiceState| matches!(state, ServiceState::Working | ServiceState::Degraded);
         let holds = states.iter().all(|state| if works(state) { !has_only_failures } else { !has_pass });
-        assert_invariant(Invariant::ServiceIsDownUntilOneWorks, holds, || {
-            format!("node {node} at {}: {states:?} with {:?}", self.now, list.instances)
-        });
+        if has_only_failures || has_pass {
+            self.assert_invariant(Invariant::ServiceIsDownUntilOneWorks, holds, || {
+                format!("node {node} at {}: {states:?} with {:?}", self.now, list.instances)
+            });
+        }
         states
     }
 
@@ -173,9 +189,12 @@ impl World {
         } else {
             events.iter().any(|event| event.kind == EventKind::ServiceUp)
         };
+        if !has_recovered {
+            return;
+        }
         let mut healthy = list.instances.iter().filter(|one| one.healthy && one.enabled);
         let has_pass = healthy.any(|one| self.fleet.has_passed(self.fleet.process(one)));
-        assert_invariant(Invariant::RecoveryNeedsAPass, !has_recovered || has_pass, || {
+        self.assert_invariant(Invariant::RecoveryNeedsAPass, has_pass, || {
             format!("node {node} at {}: {:?}", self.now, list.instances)
         });
     }
@@ -188,70 +207,75 @@ impl World {
         for index in self.fleet.running() {
             let process = &self.fleet.processes[index];
             let is_warm = self.now > process.works.start.saturating_add(VERDICT_IN_FLIGHT);
-            if is_warm && !process.is_in_service && self.all_have_pass(index) {
-                self.fleet.processes[index].is_in_service = true;
-                if self.has_bug(InjectedBug::KeepsAnOldState) {
-                    self.fleet.old_list = self.fleet_list(0).cloned();
-                }
+            if !is_warm || process.admission == Admission::Confirmed || !self.all_show(index, Passing) {
+                continue;
+            }
+            let risk = self.risk_to_pass(index);
+            self.fleet.processes[index].admission = risk.map_or(Admission::Confirmed, Admission::AtRisk);
+            if risk.is_none() && self.has_bug(InjectedBug::KeepsAnOldState) {
+                self.fleet.old_list = self.fleet_list(0).cloned();
             }
         }
     }
 
-    /// Returns whether all nodes have the pass of the same live registration of a process. The pass in a saved
-    /// list may be one that a crash has kept from the others, whose older record then replaces it. And a later
-    /// registration, at a node that has missed the first, replaces the first one's pass.
-    fn all_have_pass(&self, index: usize) -> bool {
+    /// Returns why a process that all nodes show as passing may still lose its pass, or `None` if all nodes
+    /// have the pass of the same live registration.
+    fn risk_to_pass(&self, index: usize) -> Option<Exemption> {
         let instance = self.fleet.instance(index);
         // A connection registers at one node, so only an address can have several registrations.
         let stamp = |node| self.fleet.stamps.get(&(ClientId::address(FLEET_IP, instance.port, true), node));
-        self.all_show(index, Passing)
-            && (1..self.plan.nodes).all(|node| stamp(node) == stamp(0))
-            && (0..self.plan.nodes).all(|node| !self.origins_at(node).is_departing(&instance))
+        if (1..self.plan.nodes).any(|node| stamp(node) != stamp(0)) {
+            return Some(Exemption::MissedRegistration);
+        }
+        let is_retained = (0..self.plan.nodes).any(|node| self.origins_at(node).is_departing(&instance));
+        is_retained.then_some(Exemption::RetainedPass)
     }
 
     fn assert_no_drain_is_inherited(&self, node: usize) {
         let Some(list) = self.fleet_list(node) else { return };
-        for instance in list.instances.iter().filter(|one| !one.enabled) {
+        let cases = [(Exemption::DrainDuringRestart, self.now <= self.last_start() + AGREED_WITHIN)];
+        for instance in &list.instances {
             let process = self.fleet.process(instance);
-            let is_settled = self.now > process.started.max(self.last_fault()) + AGREED_WITHIN;
-            let is_inherited = process.has_free_address && process.drained.is_none() && !process.has_stopped;
-            self.assert_unless_exempt(
-                Invariant::DrainEndsWithItsAddress,
-                !(is_inherited && is_settled),
-                &[],
-                || format!("node {node} at {}: {process:?} is {instance:?}", self.now),
-            );
+            let must_be_enabled =
+                process.has_free_address && process.drained.is_none() && !process.has_stopped;
+            if must_be_enabled && self.now > process.started + AGREED_WITHIN {
+                self.assert_unless_exempt(
+                    Invariant::DrainEndsWithItsAddress,
+                    instance.enabled,
+                    &cases,
+                    || format!("node {node} at {}: {process:?} is {instance:?}", self.now),
+                );
+            }
         }
     }
 
     fn assert_newcomers_held_back(&self, node: usize) {
         let Some(list) = self.fleet_list(node) else { return };
-        let origins = self.origins_at(node);
-        // The origin is that of the address, which an older, hidden registration may keep listed.
-        let is_live = |one: &Listed| !origins.is_departing(one) && !self.seems_holder_down(node, one);
-        if !list.instances.iter().any(|one| is_passing(one) && one.enabled && is_live(one)) {
+        let is_newcomer = |one: &&Listed| !self.fleet.has_passed(self.fleet.process(one));
+        let replacements = || list.instances.iter().filter(|one| is_passing(one) && one.enabled);
+        if replacements().next().is_none() || !list.instances.iter().any(|one| is_newcomer(&one)) {
             return;
         }
+        let origins = self.origins_at(node);
+        // The origin is that of the address, which an older, hidden registration may keep listed.
+        let are_all_retained =
+            replacements().all(|one| origins.is_departing(one) || self.seems_holder_down(node, one));
         let called = self.called(list);
-        for instance in list.instances.iter().filter(|one| called.contains(&one.port)) {
+        for instance in list.instances.iter().filter(is_newcomer) {
             let process = self.fleet.process(instance);
-            if self.fleet.has_passed(process) {
-                continue;
-            }
             let is_undetected = |since: u64| self.now < since.max(self.last_fault()) + DETECTED_WITHIN;
             let bindings = Some(self.bindings_at(node));
             // Distro may bring a failed probe of a changed binding before Raft brings that binding.
             let has_other_check =
-                process.newcomer_under != bindings || newcomer_revision(instance) > bindings;
+                || process.newcomer_under != bindings || newcomer_revision(instance) > bindings;
+            let has_changed_binding = is_undetected(self.fleet.binding_changed_at) && has_other_check();
             self.assert_unless_exempt(
                 Invariant::NewcomerIsHeldBack,
-                false,
+                !called.contains(&instance.port),
                 &[
                     (Exemption::ReusedAddress, process.replaced_another.is_some_and(is_undetected)),
-                    (
-                        Exemption::ChangedBinding,
-                        has_other_check && is_undetected(self.fleet.binding_changed_at),
-                    ),
+                    (Exemption::ChangedBinding, has_changed_binding),
+                    (Exemption::RetainedReplacement, are_all_retained),
                 ],
                 || format!("node {node} calls {called:?} at {}: {process:?} is {instance:?}", self.now),
             );
@@ -262,12 +286,13 @@ impl World {
     fn assert_members_agree(&mut self) {
         let mut views = BTreeMap::<u16, Vec<_>>::new();
         let mut states = Vec::new();
-        let compared = self.without_saved_lists(Invariant::MembersAgreeOnStates, 0..self.plan.nodes);
+        let mut saved_states = Vec::new();
         for node in 0..self.plan.nodes {
             let Some(list) = &self.fleet_list(node).cloned() else { continue };
             self.observe_list(node, list);
             let state = self.service_states(node, list);
-            if !compared.contains(&node) {
+            if self.has_saved_lists(node) {
+                saved_states.push(state);
                 continue;
             }
             states.push(state);
@@ -282,12 +307,22 @@ impl World {
             self.fleet.states_agreed_at = self.now;
         }
         let agreed_at = self.fleet.states_agreed_at;
-        self.assert_unless_exempt(
-            Invariant::MembersAgreeOnStates,
-            self.now < agreed_at + AGREED_WITHIN,
-            &[],
-            || format!("the service since {agreed_at}: {states:?}"),
-        );
+        if states.len() > 1 {
+            self.assert_unless_exempt(
+                Invariant::MembersAgreeOnStates,
+                self.now < agreed_at + AGREED_WITHIN,
+                &[],
+                || format!("the service since {agreed_at}: {states:?}"),
+            );
+        }
+        for saved in &saved_states {
+            self.assert_unless_exempt(
+                Invariant::MembersAgreeOnStates,
+                states.iter().all(|one| one == saved),
+                &[(Exemption::SavedLists, true)],
+                || format!("the service at {}: {saved:?} beside {states:?}", self.now),
+            );
+        }
         views.retain(|_, all| all.len() < states.len() || all.iter().any(|view| *view != all[0]));
         self.fleet.disputes.retain(|port, _| views.contains_key(port));
         for (port, all) in views {
@@ -301,19 +336,26 @@ impl World {
         }
     }
 
-    /// Asserts that a passing instance has left one that works, or whose end the leader cannot know yet.
+    /// Asserts that the drain of a passing instance has left one that works.
     pub(super) fn assert_drain_leaves_working_instance(&self, list: &ServiceSnapshot, drained: &Listed) {
-        let is_left = list.instances.iter().map(|one| self.fleet.process(one)).any(|process| {
+        if !is_passing(drained) {
+            return;
+        }
+        let processes = list.instances.iter().map(|one| self.fleet.process(one));
+        let left = Vec::from_iter(processes.filter(|process| {
+            let is_draining = process.drained.is_some() && !process.has_stopped;
+            !is_draining && self.fleet.has_passed(process)
+        }));
+        let may_seem_to_work = |process: &&Process| {
             let is_disconnected = process.has_stopped && process.uses_grpc;
             let delay = if is_disconnected { PROPAGATION_DELAY } else { DETECTED_WITHIN };
-            let may_work = self.now < process.works.end.saturating_add(delay);
-            let is_draining = process.drained.is_some() && !process.has_stopped;
-            may_work && !is_draining && self.fleet.has_passed(process)
-        });
+            self.now < process.works.end.saturating_add(delay)
+        };
+        let works = left.iter().any(|process| self.now < process.works.end);
         self.assert_unless_exempt(
             Invariant::DrainLeavesAWorkingInstance,
-            is_left || !is_passing(drained),
-            &[],
+            works,
+            &[(Exemption::UndetectedFailure, !works && left.iter().any(may_seem_to_work))],
             || format!("{} was drained at {} from {:?}", drained.port, self.now, list.instances),
         );
     }
@@ -326,7 +368,9 @@ impl World {
             // By address: if a crash loses its registration, an HTTP client renews its predecessor's.
             let listed = self.fleet_list(0).and_then(|list| list.find(FLEET_IP, process.port, "DEFAULT"));
             let holds = listed.is_some_and(|one| one.check_state() == Some(expected));
-            assert_invariant(Invariant::HealthMatchesTarget, holds, || format!("{process:?} is {listed:?}"));
+            self.assert_invariant(Invariant::HealthMatchesTarget, holds, || {
+                format!("{process:?} is {listed:?}")
+            });
         }
     }
 }

@@ -72,18 +72,30 @@ impl Invariant {
     pub(crate) const fn exemptions(self) -> &'static [Exemption] {
         use Exemption::*;
         match self {
-            Self::Convergence => &[SavedLists],
+            // The scenarios compare the nodes only once the network exemptions have ended.
+            Self::Convergence => &[LostMessages, BrokenLink, SavedLists],
             Self::NoEmptyPush => &[LostMessages],
             Self::HeartbeatsPreventExpiry => &[LostMessages, BrokenLink, WriteLostInACrash],
-            Self::BeatingInstanceStaysHealthy => &[LostMessages],
-            Self::NewestRegistrationIsListed => &[LostMessages, BrokenLink],
+            Self::BeatingInstanceStaysHealthy => &[LostMessages, LateRegistration],
+            Self::NewestRegistrationIsListed => &[LostMessages, BrokenLink, WriteLostInACrash],
             Self::DeregistrationTakesEffect => {
                 &[LostMessages, BrokenLink, WriteLostInACrash, SavedLists, LongAbsence]
             }
-            Self::NewcomerIsHeldBack => &[ReusedAddress, ChangedBinding],
-            Self::WrongCheckHidesNothing => &[LostMessages, BrokenLink, MemberWithoutRoutes],
+            Self::NewcomerIsHeldBack => &[ReusedAddress, ChangedBinding, RetainedReplacement],
+            Self::ReadinessEmptiesNoList => &[MissedHeartbeats],
+            Self::RestartHoldsNothingBack => &[RetainedPass, MissedRegistration],
+            Self::WrongCheckHidesNothing => {
+                &[LostMessages, BrokenLink, MemberWithoutRoutes, RetainedPass, MissedRegistration]
+            }
+            Self::NoCopyBesideAWorkingInstance => &[MissedHeartbeats, RetainedPass, MissedRegistration],
             Self::MembersAgreeOnStates => &[LostMessages, BrokenLink, SavedLists],
-            Self::DrainLeavesAWorkingInstance | Self::DrainEndsWithItsAddress => &[LostMessages, BrokenLink],
+            Self::DrainLeavesAWorkingInstance => &[LostMessages, BrokenLink, UndetectedFailure],
+            Self::DrainEndsWithItsAddress => &[LostMessages, BrokenLink, DrainDuringRestart],
+            Self::AbsenceRevivesNothing => &[LongAbsence],
+            Self::OnePrimary => &[InheritedPrimaries],
+            Self::FormerPrimaryStaysOut
+            | Self::WritersGetThePromotedData
+            | Self::ReadersGetThePrimarysData => &[MissedFailover],
             Self::SubscriberHoldsCurrentList => &[RestartHold, SlowerClock],
             _ => &[],
         }
@@ -130,13 +142,22 @@ impl Invariant {
     }
 }
 
-/// Panics with the invariant's name and source unless it holds.
-#[track_caller]
-pub(super) fn assert_invariant(invariant: Invariant, holds: bool, detail: impl FnOnce() -> String) {
-    assert!(holds, "{invariant:?} is broken ({}): {}", invariant.source(), detail());
-}
-
 impl World {
+    /// Counts a judgement, and panics with the invariant's name and source unless the invariant holds.
+    ///
+    /// No exemption applies here. Call this only for a case that the invariant is about, because any other
+    /// case would inflate the count.
+    #[track_caller]
+    pub(super) fn assert_invariant(
+        &self,
+        invariant: Invariant,
+        holds: bool,
+        detail: impl FnOnce() -> String,
+    ) {
+        self.evaluations.record_judged(invariant);
+        assert!(holds, "{invariant:?} is broken ({}): {}", invariant.source(), detail());
+    }
+
     fn listed(&self, node: usize) -> BTreeMap<String, Vec<(String, bool)>> {
         let sim_node = self.nodes[node].as_ref().expect("all nodes run at the end");
         let lists = sim_node.published.iter().map(|(key, snapshot)| {
@@ -167,15 +188,27 @@ impl World {
     /// Asserts that all nodes list the same instances and hold the same number of publications.
     pub(super) fn assert_converged(&mut self) {
         let difference = self.lasting_difference(&Vec::from_iter(0..self.plan.nodes));
-        assert_invariant(Invariant::Convergence, difference.is_none(), || difference.unwrap());
+        self.assert_invariant(Invariant::Convergence, difference.is_none(), || difference.unwrap());
     }
 
     /// Like [`Self::assert_converged`], while nodes may still be down or in their restart hold.
     pub(super) fn assert_serving_nodes_converged(&mut self) {
         let is_ready = |node: &usize| self.nodes[*node].as_ref().is_some_and(|node| node.ready);
-        let nodes = self.without_saved_lists(Invariant::Convergence, (0..self.plan.nodes).filter(is_ready));
-        let difference = self.lasting_difference(&nodes);
-        assert_invariant(Invariant::Convergence, difference.is_none(), || difference.unwrap());
+        let ready = Vec::from_iter((0..self.plan.nodes).filter(is_ready));
+        let settled = Vec::from_iter(ready.iter().copied().filter(|node| !self.has_saved_lists(*node)));
+        if settled.len() < ready.len() {
+            let difference = self.difference(&ready);
+            let cases = [(Exemption::SavedLists, true)];
+            self.assert_unless_exempt(Invariant::Convergence, difference.is_none(), &cases, || {
+                difference.unwrap()
+            });
+        }
+        let difference = self.lasting_difference(&settled);
+        if settled.len() > 1 {
+            self.assert_unless_exempt(Invariant::Convergence, difference.is_none(), &[], || {
+                difference.unwrap()
+            });
+        }
     }
 
     /// Asserts that the first node lists exactly what the clients registered.
@@ -204,7 +237,7 @@ impl World {
         for (key, hosts) in self.listed(0) {
             found.insert(key, hosts.into_iter().map(|(host, _)| host).collect());
         }
-        assert_invariant(Invariant::NoAcknowledgedWriteLost, found == expected, || {
+        self.assert_invariant(Invariant::NoAcknowledgedWriteLost, found == expected, || {
             format!("listed {found:?}, acknowledged {expected:?}")
         });
     }
@@ -217,10 +250,10 @@ impl World {
             let Some(healthy) = stored.get(address) else { continue };
             let last = target.checked.iter().map(|(at, ..)| *at).max().unwrap_or_default();
             let recent = self.now < last + CHECKED_WITHIN;
-            assert_invariant(Invariant::ResponsibilityComplete, recent, || {
+            self.assert_invariant(Invariant::ResponsibilityComplete, recent, || {
                 format!("{address} was last checked at {last}, now it is {}", self.now)
             });
-            assert_invariant(Invariant::HealthMatchesTarget, *healthy == target.up, || {
+            self.assert_invariant(Invariant::HealthMatchesTarget, *healthy == target.up, || {
                 format!("{address} is listed as healthy={healthy}, it is up={}", target.up)
             });
         }
@@ -232,9 +265,10 @@ impl World {
         let Some(target) = self.targets.get(address) else { return };
         let others = target.checked.iter().enumerate();
         for (other, (_, theirs)) in others.filter(|(other, _)| *other != node) {
-            let current_ring = self.ring(other);
-            let both = *theirs == ring && current_ring.as_ref() == Some(&ring);
-            assert_invariant(Invariant::OneOwner, !both || self.nodes[other].is_none(), || {
+            if self.ring(other).as_ref() != Some(&ring) {
+                continue;
+            }
+            self.assert_invariant(Invariant::OneOwner, *theirs != ring, || {
                 let owner = owner::owner(&ring, address);
                 format!("at {} {address} of {owner:?} is checked by {node} and {other}", self.now)
             });
@@ -263,22 +297,26 @@ impl World {
             Effect::Push { snapshot, .. } => snapshot,
             _ => return,
         };
-        let is_emptied = list.key == self.stable && list.instances.is_empty();
-        self.assert_unless_exempt(Invariant::NoEmptyPush, !is_emptied, &[], || {
+        if list.key != self.stable {
+            return;
+        }
+        self.assert_unless_exempt(Invariant::NoEmptyPush, !list.instances.is_empty(), &[], || {
             format!("node {node} at {}: {effect:?}", self.now)
         });
     }
 
     /// Asserts that an instance with acknowledged heartbeats is healthy.
     pub(super) fn assert_beating_instances_healthy(&self, node: usize, list: &ServiceSnapshot) {
-        for client in self.http.iter().filter(|client| self.now > client.since + LAST_INQUIRY) {
+        for client in &self.http {
             let (ip, port) = client.id.ip_and_port();
             let beats = client.services.iter().any(|index| service(*index) == list.key);
-            let listed = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats);
+            let Some(listed) = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats) else {
+                continue;
+            };
             self.assert_unless_exempt(
                 Invariant::BeatingInstanceStaysHealthy,
-                listed.is_none_or(|instance| instance.healthy),
-                &[],
+                listed.healthy,
+                &[(Exemption::LateRegistration, self.now <= client.since + LAST_INQUIRY)],
                 || format!("node {node} lists {} of {} as unhealthy at {}", client.id, list.key, self.now),
             );
         }
@@ -289,7 +327,8 @@ impl World {
     pub(super) fn assert_connections_listed(&self) {
         let serving = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)));
         for (index, node) in serving.filter(|(_, node)| node.ready) {
-            for client in self.grpc.iter().filter(|client| client.node != usize::MAX) {
+            for client in &self.grpc {
+                let has_lost_its_node = client.node == usize::MAX;
                 for (number, at) in &client.written {
                     let list = node.published.get(&service(*number));
                     let weight = list
@@ -301,15 +340,23 @@ impl World {
                             client.id, self.now
                         )
                     };
-                    if client.services.contains(number) {
-                        let holds = self.now < at + PROPAGATION_DELAY || weight == Some(client.incarnation);
-                        self.assert_unless_exempt(Invariant::NewestRegistrationIsListed, holds, &[], detail);
-                    } else {
+                    let is_registered = client.services.contains(number);
+                    if is_registered && self.now >= at + PROPAGATION_DELAY {
+                        let holds = weight == Some(client.incarnation);
+                        let cases = [(Exemption::WriteLostInACrash, has_lost_its_node)];
+                        self.assert_unless_exempt(
+                            Invariant::NewestRegistrationIsListed,
+                            holds,
+                            &cases,
+                            detail,
+                        );
+                    } else if !is_registered && self.now >= at + RETAINED_REMOVED_WITHIN {
+                        let may_be_lost = has_lost_its_node || self.may_have_lost_removal(*at);
                         self.assert_unless_exempt(
                             Invariant::DeregistrationTakesEffect,
-                            self.now < at + RETAINED_REMOVED_WITHIN || weight.is_none(),
+                            weight.is_none(),
                             &[
-                                (Exemption::WriteLostInACrash, self.may_have_lost_removal(*at)),
+                                (Exemption::WriteLostInACrash, may_be_lost),
                                 (Exemption::SavedLists, self.has_saved_lists(index)),
                                 (Exemption::LongAbsence, self.absence.has_just_returned(index, self.now)),
                             ],

@@ -4,6 +4,7 @@ mod absence;
 mod clients;
 mod clocks;
 mod databases;
+mod evaluations;
 mod exemptions;
 mod failovers;
 mod fleet;
@@ -21,11 +22,11 @@ mod writes;
 
 pub(crate) use absence::Absence;
 pub(crate) use databases::Server;
+pub(crate) use evaluations::Evaluations;
 pub(crate) use fleet::Accident;
 pub(crate) use invariants::Invariant;
 pub(crate) use replication::Ids;
 
-use invariants::assert_invariant;
 use muster_core::cluster::{DistroMessage, MemberList, ReportFailure};
 use muster_core::events::{HealthHistory, ServiceTracker};
 use muster_core::naming::{ListTimeFloor, Naming, ServiceSnapshot, Subscription, TargetId};
@@ -275,6 +276,7 @@ pub(crate) struct World {
     /// Two nodes that cannot reach each other.
     broken_link: Option<[usize; 2]>,
     fault_times: exemptions::FaultTimes,
+    pub(crate) evaluations: Evaluations,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
@@ -321,6 +323,7 @@ impl World {
             side: vec![0; plan.nodes],
             broken_link: None,
             fault_times: exemptions::FaultTimes::default(),
+            evaluations: Evaluations::default(),
             queue: BinaryHeap::new(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -383,7 +386,7 @@ impl World {
         world
     }
 
-    pub(crate) fn run(mut self) {
+    pub(crate) fn run(mut self) -> Evaluations {
         self.add_subscribers();
         self.run_to(FAULT_PERIOD);
         self.heal();
@@ -397,6 +400,7 @@ impl World {
         self.assert_no_write_lost();
         self.assert_health_matches_targets();
         self.assert_states_match_processes();
+        self.evaluations
     }
 
     fn next_random(&mut self) -> u64 {
@@ -426,7 +430,7 @@ impl World {
 
     fn run_to(&mut self, end: u64) {
         for step in 0.. {
-            assert_invariant(Invariant::Termination, step < 1_000_000, || {
+            self.assert_invariant(Invariant::Termination, step < 1_000_000, || {
                 format!("at {}: {}", self.now, self.describe_pending_work())
             });
             let next = self.queue.peek().map(|Reverse((at, _))| *at);

@@ -1,6 +1,6 @@
 //! Simulated nodes, which execute the effects of the naming state.
 
-use super::invariants::{Invariant, assert_invariant};
+use super::invariants::Invariant;
 use super::{EPOCH, Event, InjectedBug, Packet, REPORT_DEADLINE, SimNode, World, address};
 use muster_core::cluster::{MemberList, MemberView, NodeId};
 use muster_core::naming::{Effect, Naming, NamingOptions};
@@ -130,13 +130,12 @@ impl World {
         let Some(sim_node) = &mut self.nodes[node] else { return };
         match effect {
             Effect::Publish(snapshot) => {
-                if let Some(previous) = sim_node.published.get(&snapshot.key) {
+                if let Some(previous) = sim_node.published.insert(snapshot.key.clone(), snapshot.clone()) {
                     let increases = previous.revision < snapshot.revision && !twice;
-                    assert_invariant(Invariant::RevisionsIncrease, increases, || {
+                    self.assert_invariant(Invariant::RevisionsIncrease, increases, || {
                         format!("{} {} came after {}", snapshot.key, snapshot.revision, previous.revision)
                     });
                 }
-                sim_node.published.insert(snapshot.key.clone(), snapshot.clone());
                 self.assert_steady_targets_healthy(&snapshot.instances);
                 self.assert_beating_instances_healthy(node, &snapshot);
                 self.expose_to_subscribers(node, &snapshot.key);

@@ -1,6 +1,6 @@
 //! Providers that reconnect as the real SDKs do. Each is the only one of its service, so a gap is an empty list.
 
-use super::invariants::{Invariant, assert_invariant};
+use super::invariants::Invariant;
 use super::{Event, InjectedBug, PROPAGATION_DELAY, PROVIDER_IP, World};
 use muster_core::{ClientId, Instance, ServiceKey};
 
@@ -106,9 +106,11 @@ impl World {
     pub(super) fn assert_providers_listed(&self, index: usize) {
         let Some(node) = self.nodes[index].as_ref().filter(|node| node.ready) else { return };
         for Provider { service, since, .. } in &self.providers {
-            let is_known = since.is_some_and(|since| self.now > since + PROPAGATION_DELAY);
+            if since.is_none_or(|since| self.now <= since + PROPAGATION_DELAY) {
+                continue;
+            }
             let is_listed = node.published.get(service).is_some_and(|list| !list.instances.is_empty());
-            assert_invariant(Invariant::NoEmptyPush, is_listed || !is_known, || {
+            self.assert_invariant(Invariant::NoEmptyPush, is_listed, || {
                 format!("node {index} lists nothing for {service} at {}", self.now)
             });
         }

@@ -3,7 +3,8 @@
 //! Every primary takes a write each second, and a replica copies the history of its source.
 
 use super::databases::Server;
-use super::invariants::{Invariant, assert_invariant};
+use super::exemptions::Exemption;
+use super::invariants::Invariant;
 use super::{InjectedBug, World};
 use std::collections::BTreeMap;
 
@@ -197,19 +198,20 @@ impl World {
         else {
             return;
         };
-        if now < promotion.at.max(*faults_until).saturating_add(ROUND) {
+        if now < promotion.at + ROUND {
             return;
         }
+        let cases = [(Exemption::MissedFailover, now < faults_until.saturating_add(ROUND))];
         for node in 0..self.plan.nodes {
             for port in self.writers_at(node).unwrap_or_default() {
                 let has_data = data[&port].history.starts_with(&promotion.history);
-                assert_invariant(Invariant::WritersGetThePromotedData, has_data, || {
+                self.assert_unless_exempt(Invariant::WritersGetThePromotedData, has_data, &cases, || {
                     format!("node {node} lists {port} instead of {} at {now}", promotion.port)
                 });
             }
             for port in self.readers_at(node).unwrap_or_default() {
                 let has_left = data[&port].diverged_at.is_some_and(|at| at + ROUND <= now);
-                assert_invariant(Invariant::ReadersGetThePrimarysData, !has_left, || {
+                self.assert_unless_exempt(Invariant::ReadersGetThePrimarysData, !has_left, &cases, || {
                     format!("node {node} lists {port} beside {} at {now}", promotion.port)
                 });
             }

@@ -1,7 +1,8 @@
 //! Another site, which has the [fleet's](super::fleet) service too. Its listings change, and it falls silent.
 
+use super::exemptions::Exemption;
 use super::fleet::shop;
-use super::invariants::{Invariant, assert_invariant};
+use super::invariants::Invariant;
 use super::{EPOCH, Event, InjectedBug, World};
 use muster_core::events::ServiceUpdate;
 use muster_core::naming::{ImportLifetime, InstanceQuery, ServiceSnapshot, SiteUpdate};
@@ -24,7 +25,7 @@ impl World {
         site.review(if round % 7 == 6 { SILENT_AFTER } else { Millis(0) });
         for node in 0..self.plan.nodes {
             // What was due before must not be taken for an effect of the copies.
-            self.step(node, |_, _| ());
+            let Some(()) = self.step(node, |_, _| ()) else { continue };
             let before = self.own_view(node);
             if self.has_bug(InjectedBug::ListsCopiesAsOwn) {
                 let lifetime = ImportLifetime { ttl: Millis(60_000), grace: Millis(0), two_way: false };
@@ -47,7 +48,7 @@ impl World {
                 }
             }
             let after = self.own_view(node);
-            assert_invariant(Invariant::SitesChangeNoState, before == after, || {
+            self.assert_invariant(Invariant::SitesChangeNoState, before == after, || {
                 format!("node {node} at {}: {before} became {after}", self.now)
             });
         }
@@ -73,14 +74,20 @@ impl World {
         let query = InstanceQuery { enabled_only: true, ..InstanceQuery::default() };
         let gets_copies = list.select(&query).instances.iter().any(|one| one.ip == SITE_IP)
             || (self.has_bug(InjectedBug::MixesCopies) && list.has_site_instances());
-        let working = list.instances.iter().find(|one| {
-            let process = self.fleet.process(one);
-            // Without its heartbeats, a node cannot know that a process works.
-            let is_heard = one.healthy || process.uses_grpc;
-            one.enabled && is_heard && process.is_in_service && process.works.contains(&self.now)
-        });
-        assert_invariant(Invariant::NoCopyBesideAWorkingInstance, !gets_copies || working.is_none(), || {
-            format!("node {node} at {}: {working:?}", self.now)
-        });
+        if !gets_copies && !list.has_site_instances() {
+            return;
+        }
+        for instance in list.instances.iter().filter(|one| one.enabled) {
+            let process = self.fleet.process(instance);
+            if !process.serves_at(self.now) {
+                continue;
+            }
+            let risks = process.risks_to_pass();
+            let cases =
+                [risks[0], risks[1], (Exemption::MissedHeartbeats, process.misses_heartbeats(instance))];
+            self.assert_unless_exempt(Invariant::NoCopyBesideAWorkingInstance, !gets_copies, &cases, || {
+                format!("node {node} at {}: {process:?} is {instance:?}", self.now)
+            });
+        }
     }
 }

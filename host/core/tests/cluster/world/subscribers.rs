@@ -41,6 +41,8 @@ struct Subscriber {
     current: List,
     /// The time from which it must hold that list.
     due: u64,
+    /// The time until which its node may give lists an earlier time than that of the list that it holds.
+    clock_lag_until: u64,
     /// Whether it has brought another list, with a later time, from a member that differed after a fault.
     is_ahead: bool,
 }
@@ -73,6 +75,10 @@ impl Subscriber {
     fn allow_until(&mut self, time: u64) {
         self.due = self.due.max(time + 1);
     }
+
+    fn allow_clock_lag_until(&mut self, time: u64) {
+        self.clock_lag_until = self.clock_lag_until.max(time);
+    }
 }
 
 impl World {
@@ -88,14 +94,15 @@ impl World {
                 held: Default::default(),
                 current: List::default(),
                 due: 0,
+                clock_lag_until: 0,
                 is_ahead: false,
             });
             self.schedule(7_000, Event::Subscriber(index));
         }
     }
 
-    pub(super) fn allow_subscribers_until(&mut self, time: u64) {
-        self.subscribers.all.iter_mut().for_each(|subscriber| subscriber.allow_until(time));
+    pub(super) fn allow_clock_lag_until(&mut self, time: u64) {
+        self.subscribers.all.iter_mut().for_each(|subscriber| subscriber.allow_clock_lag_until(time));
     }
 
     fn node_of(&self, index: usize) -> Option<usize> {
@@ -122,22 +129,37 @@ impl World {
     }
 
     fn assert_holds_current_list(&self, index: usize, node: usize) {
-        let Subscriber { service, held, current, due, is_ahead, .. } = &self.subscribers.all[index];
+        let Subscriber { service, held, current, due, clock_lag_until, is_ahead, .. } =
+            &self.subscribers.all[index];
+        if self.now < *due {
+            return;
+        }
         let naming = &self.nodes[node].as_ref().unwrap().naming;
         let is_held_back = current.0.is_empty() && naming.is_in_restart_hold(self.time(node) - Millis(1));
-        let holds = self.now < *due || held.1 == *current;
-        let cases = [(Exemption::RestartHold, is_held_back), (Exemption::SlowerClock, *is_ahead)];
+        let holds = held.1 == *current;
+        let may_drop_lists = *is_ahead || self.now <= *clock_lag_until;
+        let cases = [(Exemption::RestartHold, is_held_back), (Exemption::SlowerClock, may_drop_lists)];
         self.assert_unless_exempt(Invariant::SubscriberHoldsCurrentList, holds, &cases, || {
+            let lead = held.0.since(self.list_time(node)).0;
+            let age = if lead > CLOCK_TOLERANCE.0 {
+                format!(", {lead} ms ahead of the node")
+            } else {
+                String::new()
+            };
             format!(
-                "at {} node {node} lists {current:?} for {service}, but its subscriber {held:?}",
+                "at {} node {node} lists {current:?} for {service}, but its subscriber {held:?}{age}",
                 self.now
             )
         });
     }
 
-    /// As in the Java SDK, the response to a repeated subscription is ignored.
     fn move_subscriber(&mut self, index: usize) {
         let node = self.subscribers.roll(self.plan.nodes as u64) as usize;
+        self.move_subscriber_to(index, node);
+    }
+
+    /// As in the Java SDK, the response to a repeated subscription is ignored.
+    fn move_subscriber_to(&mut self, index: usize, node: usize) {
         if !self.nodes[node].as_ref().is_some_and(|node| node.ready) {
             return;
         }
@@ -150,7 +172,8 @@ impl World {
         let subscriber = &mut self.subscribers.all[index];
         (subscriber.client, subscriber.connected_to) = (client.clone(), connected_to);
         subscriber.times = ListTimes::default();
-        subscriber.allow_until(self.now + (CLOCK_TOLERANCE + PUSH_DELAY).0);
+        subscriber.allow_until(self.now + PUSH_DELAY.0);
+        subscriber.allow_clock_lag_until(self.now + (CLOCK_TOLERANCE + PUSH_DELAY).0);
         let subscription = Subscription {
             client: client.clone(),
             login: None,

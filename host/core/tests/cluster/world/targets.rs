@@ -1,7 +1,7 @@
 //! Persistent instances: a model of Raft, and simulated health checks.
 
 use super::fleet::FLEET_IP;
-use super::invariants::{Invariant, assert_invariant};
+use super::invariants::Invariant;
 use super::{EPOCH, Event, InjectedBug, World, db};
 use muster_core::Instance;
 use muster_core::Millis;
@@ -207,7 +207,7 @@ impl World {
             } else {
                 Invariant::PluginFaultsKeepHealth
             };
-            assert_invariant(invariant, instance.healthy, || {
+            self.assert_invariant(invariant, instance.healthy, || {
                 format!("{} was never down, and is listed as unhealthy at {}", instance.address(), self.now)
             });
         }

@@ -2,7 +2,8 @@
 
 use super::World;
 use super::databases::{MAX_WRITE_DELAY, Server, orders_db};
-use super::invariants::{Invariant, assert_invariant};
+use super::exemptions::Exemption;
+use super::invariants::Invariant;
 use muster_core::naming::InstanceQuery;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,8 +106,12 @@ impl World {
         if history.last() != Some(&ports) {
             history.push(ports.clone());
         }
-        let is_inherited = ports.iter().all(|port| writers.inherited.contains(port));
-        assert_invariant(Invariant::OnePrimary, ports.len() <= 1 || is_inherited, || {
+        if ports.is_empty() {
+            return;
+        }
+        let cases =
+            [(Exemption::InheritedPrimaries, ports.iter().all(|port| writers.inherited.contains(port)))];
+        self.assert_unless_exempt(Invariant::OnePrimary, ports.len() == 1, &cases, || {
             format!("node {node} lists {ports:?} at {now}")
         });
     }
@@ -117,20 +122,27 @@ impl World {
         let now = self.now;
         let applied = self.durable.applied[&node];
         let has_applied_all = self.has_applied_all(node);
-        let writers = &mut self.databases.writers;
+        let [port] = ports[..] else { return };
+        let writers = &self.databases.writers;
         // A member that has yet to learn of a failover cannot follow it.
-        let is_newest = writers.latest.is_none_or(|latest| applied >= latest.applied);
-        let ([port], true) = (&ports[..], is_newest) else { return };
-        let port = *port;
+        let is_behind = writers.latest.is_some_and(|latest| applied < latest.applied);
         let is_new = writers.latest_port() != Some(port);
-        match writers.latest {
-            Some(latest) if is_new => {
-                assert_invariant(Invariant::FormerPrimaryStaysOut, writers.may_succeed(port), || {
-                    format!("node {node} lists {port} again at {now}, after {}", latest.port)
-                });
-                writers.chosen.remove(&port);
-            }
-            _ => {}
+        let predecessor = writers.latest_port().filter(|_| is_new);
+        if let Some(predecessor) = predecessor {
+            let cases = [(Exemption::MissedFailover, is_behind)];
+            self.assert_unless_exempt(
+                Invariant::FormerPrimaryStaysOut,
+                writers.may_succeed(port),
+                &cases,
+                || format!("node {node} lists {port} again at {now}, after {predecessor}"),
+            );
+        }
+        if is_behind {
+            return;
+        }
+        let writers = &mut self.databases.writers;
+        if predecessor.is_some() {
+            writers.chosen.remove(&port);
         }
         writers.latest = Some(Latest { port, applied });
         if has_applied_all || is_new {
@@ -144,7 +156,7 @@ impl World {
         self.wait(FOLLOWS_WITHIN);
         for node in 0..self.plan.nodes {
             let ports = self.writers_at(node);
-            assert_invariant(Invariant::WritersFollowAPromotion, ports == Some(vec![port]), || {
+            self.assert_invariant(Invariant::WritersFollowAPromotion, ports == Some(vec![port]), || {
                 format!("node {node} lists {ports:?} instead of {port} at {}", self.now)
             });
         }
