@@ -2,10 +2,9 @@
 
 use crate::world::{Absence, Accident, FaultPlan, InjectedBug, Invariant, World};
 use crate::{
-    CALM, absent, blackouts, broken_link, calm, deploying, deploying_with_restarts, failing_over, lossy,
-    with_sites, without_routes,
+    CALM, absent, blackouts, broken_link, calm, deploying, deploying_with_restarts, failing_over, failure_of,
+    lossy, with_sites, without_routes,
 };
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 type Plan = fn(u64) -> FaultPlan;
 
@@ -70,7 +69,7 @@ fn assert_detects(invariant: Invariant, bug: InjectedBug, plan: impl Fn(u64) -> 
             }
             _ => world().run(),
         };
-        catch_unwind(AssertUnwindSafe(run)).err()?.downcast_ref::<String>().cloned()
+        failure_of(run)
     });
     let expected = format!("{invariant:?} is broken");
     let mut seen = Vec::new();

@@ -6,11 +6,14 @@
 //! as a scripted scenario. `pair` has those for two nodes, `trio` for failovers
 //! and broken links, `drains` for the end of a drain, and `sick` for a slow commit queue and an isolated member.
 //! They run on the network of `scripted`.
+//!
+//! `minimums` states how often each scenario must judge its invariants. `--show-output` prints the counts.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
 mod drains;
 mod injections;
+mod minimums;
 mod pair;
 mod primaries;
 mod recovery;
@@ -22,13 +25,16 @@ mod trio;
 mod world;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Absence, Accident, Evaluations, FaultPlan, Invariant, World};
 
+const DEFAULT_SEEDS: u64 = 30;
+
 /// Returns the seeds of each scenario. The variable `SEEDS` sets their number, or a range.
 #[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
-fn seeds() -> std::ops::Range<u64> {
-    let text = std::env::var("SEEDS").unwrap_or_else(|_| "30".into());
+fn seeds() -> Range<u64> {
+    let text = std::env::var("SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.to_string());
     let (first, end) = text.split_once("..").unwrap_or(("0", &text));
     let [first, end] = [first, end].map(|number| number.parse().expect("SEEDS is like 200 or 7..9"));
     first..end
@@ -38,14 +44,33 @@ fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
     for_each_seed(name, |seed| World::new(seed, plan(seed)).run());
 }
 
-/// Runs every seed, and reports those that failed.
+/// Runs every seed of the scenario `name`.
 fn for_each_seed(name: &str, run: impl Fn(u64) -> Evaluations) {
-    let failed: Vec<_> =
-        seeds().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();
+    run_scenario(name, seeds(), run);
+}
+
+/// Reports the seeds that fail, or else the invariants that were judged too rarely.
+fn run_scenario(name: &str, seeds: Range<u64>, run: impl Fn(u64) -> Evaluations) {
+    let mut total = Evaluations::default();
+    let mut failed = Vec::new();
+    for seed in seeds.clone() {
+        match catch_unwind(AssertUnwindSafe(|| run(seed))) {
+            Ok(evaluations) => total.add(&evaluations),
+            Err(_) => failed.push(seed),
+        }
+    }
     assert!(
         failed.is_empty(),
         "these seeds of {name} failed, in the order of the messages above: {failed:?}"
     );
+    minimums::assert_reached(name, seeds.count() as u64, &total);
+}
+
+/// Runs a case, and returns the message with which it fails.
+fn failure_of<T>(case: impl FnOnce() -> T) -> Option<String> {
+    let payload = catch_unwind(AssertUnwindSafe(case)).err()?;
+    let literal = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    Some(literal.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_default())
 }
 
 const CALM: FaultPlan = FaultPlan {
