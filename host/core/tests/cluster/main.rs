@@ -8,11 +8,13 @@
 //! They run on the network of `scripted`.
 //!
 //! `minimums` states how often each scenario must judge its invariants. `--show-output` prints the counts.
+//! `known_faults` has the cases that the product still fails.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
 mod drains;
 mod injections;
+mod known_faults;
 mod minimums;
 mod pair;
 mod primaries;

@@ -6,15 +6,15 @@ use crate::world::Server::{Locked, ReadOnly, Stopped, Writable};
 use crate::world::{FaultPlan, Ids, World};
 use crate::{CALM, for_each_seed};
 
-const A: u16 = 1;
-const B: u16 = 2;
-const C: u16 = 3;
-const NEW: u16 = 4;
-const NOTHING: &[u16] = &[];
-const MINUTE: u64 = 60_000;
+pub(crate) const A: u16 = 1;
+pub(crate) const B: u16 = 2;
+pub(crate) const C: u16 = 3;
+pub(crate) const NEW: u16 = 4;
+pub(crate) const NOTHING: &[u16] = &[];
+pub(crate) const MINUTE: u64 = 60_000;
 /// Enough for every change of health.
-const A_WHILE: u64 = 25_000;
-const ALL_IDS: &[Ids] = &[Ids::OfServers, Ids::OfHistories];
+pub(crate) const A_WHILE: u64 = 25_000;
+pub(crate) const ALL_IDS: &[Ids] = &[Ids::OfServers, Ids::OfHistories];
 
 #[test]
 fn lists_follow_the_data_through_random_failovers() {
@@ -24,7 +24,7 @@ fn lists_follow_the_data_through_random_failovers() {
 }
 
 #[expect(clippy::print_stdout, reason = "names the case that fails")]
-fn for_each_check(kinds: &[Ids], case: impl Fn(&mut World)) {
+pub(crate) fn for_each_check(kinds: &[Ids], case: impl Fn(&mut World)) {
     for (ids, is_for_readers) in kinds.iter().flat_map(|ids| [(*ids, false), (*ids, true)]) {
         println!("{ids:?}, for readers: {is_for_readers}");
         let mut world = World::new(0, CALM);
@@ -36,7 +36,7 @@ fn for_each_check(kinds: &[Ids], case: impl Fn(&mut World)) {
 
 /// Asserts the present lists of every member.
 #[track_caller]
-fn assert_now(world: &mut World, writers: &[u16], readers: &[u16]) {
+pub(crate) fn assert_now(world: &mut World, writers: &[u16], readers: &[u16]) {
     world.take_writers();
     for node in 0..3 {
         assert_eq!(world.writers_at(node).unwrap(), writers, "writers at node {node}");
@@ -439,6 +439,30 @@ fn independent_servers_all_get_writers() {
     world.wait(A_WHILE);
     assert_now(&mut world, &all, NOTHING);
     assert_eq!(world.conflicts(), 0);
+}
+
+/// Returns a new service with the primary A, its replica B and the stray writable server NEW. The servers are
+/// registered in this `order`, with a `pause` after each.
+pub(crate) fn with_stray_server(ids: Ids, order: [u16; 3], pause: u64) -> World {
+    let mut world = World::new(0, CALM);
+    world.expect_inherited(&order);
+    world.prepare_replication(ids, false);
+    world.repoint(B, A);
+    world.set_server(A, Writable);
+    for port in order {
+        world.add_server(port, if port == B { ReadOnly } else { Writable });
+        world.wait(pause);
+    }
+    world.wait(A_WHILE);
+    world
+}
+
+/// `known_faults` has the other orders.
+#[test]
+fn a_stray_writable_server_that_is_registered_after_a_replica_gets_no_writers() {
+    for ids in ALL_IDS {
+        assert_now(&mut with_stray_server(*ids, [B, NEW, A], A_WHILE), NOTHING, NOTHING);
+    }
 }
 
 #[test]
