@@ -2,11 +2,15 @@
 //!
 //! When a fix makes a case pass, make the case an ordinary test, and delete the limit from the reference.
 
-use crate::failure_of;
 use crate::replication::{
     A, A_WHILE, ALL_IDS, B, C, MINUTE, NEW, NOTHING, assert_now, for_each_check, with_stray_server,
 };
 use crate::world::Server::Writable;
+use crate::world::World;
+use crate::{CALM, failure_of};
+
+/// The seeds of the cases with a lost clock, in which clients and subscribers act at random.
+const CLOCK_SEEDS: std::ops::Range<u64> = 0..3;
 
 /// Asserts that `case` fails, with a message that has every part of `symptom`.
 #[track_caller]
@@ -67,6 +71,22 @@ fn a_stray_writable_server_of_a_new_service_still_gets_writers() {
             });
         }
     }
+}
+
+/// See `reference/pushes.md#clocks`: the member that was ahead is lost before another has reached it.
+#[test]
+fn subscribers_of_a_lost_member_whose_clock_nobody_read_still_keep_an_outdated_list() {
+    for seed in CLOCK_SEEDS {
+        assert_known_fault(&["SubscriberHoldsCurrentList is broken", "ms ahead of the node"], || {
+            World::new(seed, CALM).run_with_lost_clock(true);
+        });
+    }
+}
+
+/// Differs from the known fault by one working link, so the isolation alone causes that fault.
+#[test]
+fn subscribers_of_a_lost_member_get_lists_if_one_other_member_read_its_clock() {
+    CLOCK_SEEDS.for_each(|seed| World::new(seed, CALM).run_with_lost_clock(false));
 }
 
 #[test]

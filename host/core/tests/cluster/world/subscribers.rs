@@ -153,6 +153,14 @@ impl World {
         });
     }
 
+    /// Moves every subscriber to `node`, where the subscriber then queries its list.
+    pub(super) fn gather_subscribers_at(&mut self, node: usize) {
+        for index in 0..self.subscribers.all.len() {
+            self.move_subscriber_to(index, node);
+            self.query(index, node);
+        }
+    }
+
     fn move_subscriber(&mut self, index: usize) {
         let node = self.subscribers.roll(self.plan.nodes as u64) as usize;
         self.move_subscriber_to(index, node);
