@@ -2,7 +2,7 @@
 
 use crate::arguments::{ConflictPolicy, ImportArgs};
 use crate::bases::{self, Baseline};
-use crate::follow::{FollowStatus, Follower};
+use crate::follow::{FollowStatus, NacosLink};
 use crate::lease::Lease;
 use crate::left_out::{Cause, LeftOut};
 use crate::link::{self, LinkStart};
@@ -10,7 +10,7 @@ use crate::plan::Plan;
 use crate::report::{self, Report};
 use crate::source::{Selection, Server, Source, Verification};
 use crate::target::{self, LoopGuard, Mode};
-use crate::{clients, copies, digests, namespaces, verify};
+use crate::{clients, digests, exports, namespaces, verify};
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::signals::Signals;
@@ -105,7 +105,7 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         digests::plan(sides, &selection, link, arguments.copy_secrets, &mut plan.report)
             .await
             .map_err(unwritten)?;
-        copies::plan(sides, &guard.target_id, &selection, &plan.services, &mut plan.report)
+        exports::plan(sides, &guard.target_id, &selection, &plan.services, &mut plan.report)
             .await
             .map_err(unwritten)?;
     }
@@ -271,7 +271,7 @@ async fn follow(
 ) -> Result<(), Failure> {
     let mut signals =
         Signals::new().map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
-    let follower = Follower {
+    let nacos_link = NacosLink {
         server: &arguments.server,
         source,
         guard,
@@ -287,15 +287,15 @@ async fn follow(
     };
     tokio::select! {
         () = signals.stop() => {}
-        stopped = follower.run(baseline) => {
+        stopped = nacos_link.run(baseline) => {
             stopped?;
-            print_line(&if follower.is_text {
-                let hint = if follower.is_two_way { "; run `muster migration end --force`" } else { "" };
+            print_line(&if nacos_link.is_text {
+                let hint = if nacos_link.is_two_way { "; run `muster migration end --force`" } else { "" };
                 format!("the source is now this cluster, so there is nothing left to follow{hint}")
             } else {
                 json!({ "event": "repointed" }).to_string()
             });
         }
     }
-    follower.status.into_inner().outcome()
+    nacos_link.status.into_inner().outcome()
 }

@@ -16,8 +16,8 @@ pub(crate) struct AuditArgs {
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
     /// Show only entries of this user, of key:NAME, or of a person as `access logins` finds them
-    #[arg(long = "actor", value_name = "NAME")]
-    by: Option<String>,
+    #[arg(long, value_name = "NAME")]
+    actor: Option<String>,
     /// Show only entries that contain this text, such as a service name
     #[arg(long = "target", value_name = "TEXT")]
     about: Option<String>,
@@ -34,13 +34,13 @@ impl AuditArgs {
     fn matches(&self, accounts: &[String], entry: &AuditEntry, json: &Value) -> bool {
         let has_actor =
             |name: &str| entry.by.as_ref().is_some_and(|by| is_actor(by, name) || accounts.contains(by));
-        self.by.as_deref().is_none_or(has_actor)
+        self.actor.as_deref().is_none_or(has_actor)
             && self.about.as_deref().is_none_or(|text| json.to_string().contains(text))
     }
 
     /// Returns the accounts under which the actor is logged in. The caller may not be allowed to list them.
     async fn accounts(&self) -> Vec<String> {
-        let Some(name) = &self.by else { return Vec::new() };
+        let Some(name) = &self.actor else { return Vec::new() };
         let logins = self.server.call(&ListLogins { username: Some(name.clone()) }).await;
         logins.into_iter().flat_map(|logins| logins.data).map(|login| login.account).collect()
     }
@@ -53,7 +53,7 @@ pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
         let accounts = audit.accounts().await;
         // The node cannot find a person by a name that only their login has.
         request.actor =
-            audit.by.clone().filter(|name| accounts.iter().all(|account| is_actor(account, name)));
+            audit.actor.clone().filter(|name| accounts.iter().all(|account| is_actor(account, name)));
         let mut found = Vec::new();
         while found.len() <= audit.last {
             let page = audit.server.call(&request).await?;

@@ -123,7 +123,7 @@ fn server_cells(status: &ServerStatus) -> Vec<String> {
     };
     let standing = match status.standing {
         Standing::Recorded => "recorded",
-        Standing::Follower => "follower",
+        Standing::Replica => "follower",
         Standing::Promoted => "promoted",
         Standing::Inherited => "inherited",
         Standing::Outsider => "outsider",

@@ -213,8 +213,7 @@ async fn query(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<DnsReco
 fn validate_name(name: &str) -> Result<&str, DnsError> {
     let name = name.strip_suffix('.').unwrap_or(name);
     let is_label_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    let is_label =
-        |is_label: &str| !is_label.is_empty() && is_label.len() <= 63 && is_label.chars().all(is_label_char);
+    let is_label = |label: &str| !label.is_empty() && label.len() <= 63 && label.chars().all(is_label_char);
     if name.len() > MAX_NAME_LEN || !name.split('.').all(is_label) {
         Err(DnsError::BadName)
     } else {

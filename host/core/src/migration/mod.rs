@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Lease duration of a link. Its copies in Nacos last 120 s, so a successor finds them.
+/// Lease duration of a link. The instances that it exports last 120 s in Nacos, so a successor finds them.
 pub const LEASE: Millis = Millis::from_secs(15);
 /// Maximum number of conflicts, and of other differences, that a report names.
 pub const MAX_LISTED_CONFLICTS: usize = 100;
@@ -93,19 +93,19 @@ pub struct LinkFindings {
 }
 
 impl LinkFindings {
-    /// Separates an instance from the reason why its copy failed. Such differences are listed first.
+    /// Separates an instance from the reason why its export failed. Such differences are listed first.
     /// Links of other releases store the same text.
-    pub const COPY_FAILED: &'static str = " is not copied to Nacos: ";
+    pub const EXPORT_FAILED: &'static str = " is not copied to Nacos: ";
 
-    /// Returns whether the copy of the instance at `address` has failed, or too many have failed to tell.
-    pub fn may_lack_copy(&self, service: &ServiceKey, address: &str) -> bool {
+    /// Returns whether the export of the instance at `address` has failed, or too many have failed to tell.
+    pub fn may_lack_export(&self, service: &ServiceKey, address: &str) -> bool {
         let name = [service.namespace(), service.group(), service.name()].join("/");
-        let start = format!("instance {address} of {name}{}", Self::COPY_FAILED);
+        let start = format!("instance {address} of {name}{}", Self::EXPORT_FAILED);
         let last = self.differences.get(MAX_LISTED_CONFLICTS - 1);
         // A long item is cut, possibly within the name.
         let is_listed =
             self.differences.iter().any(|item| item.starts_with(&start) || start.starts_with(item.as_str()));
-        is_listed || last.is_some_and(|item| item.contains(Self::COPY_FAILED))
+        is_listed || last.is_some_and(|item| item.contains(Self::EXPORT_FAILED))
     }
 }
 
@@ -343,14 +343,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_copy_concerns_one_instance_unless_the_list_is_full() {
+    fn a_failed_export_concerns_one_instance_unless_the_list_is_full() {
         let service = ServiceKey::new("public", "G", "web");
         let item = "instance 127.0.0.1:80 of public/G/web is not copied to Nacos: HTTP 500";
         for (count, expected) in [(0, [false, false]), (1, [true, false]), (100, [true, true])] {
             let findings =
                 LinkFindings { differences: vec![item.to_owned(); count], ..LinkFindings::default() };
             let addresses = ["127.0.0.1:80", "127.0.0.1:8"];
-            assert_eq!(addresses.map(|address| findings.may_lack_copy(&service, address)), expected);
+            assert_eq!(addresses.map(|address| findings.may_lack_export(&service, address)), expected);
         }
     }
 }

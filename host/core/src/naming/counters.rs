@@ -59,5 +59,5 @@ pub struct NamingCounters {
     /// Last-known instances that have not registered again.
     pub last_known: usize,
     /// Those of them that are imported from another registry.
-    pub copied: usize,
+    pub imported: usize,
 }

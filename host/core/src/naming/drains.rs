@@ -96,7 +96,7 @@ impl Naming {
 
     /// Ends the drains of the addresses that are no longer in a service's new `list`.
     pub(super) fn review_drains(&mut self, service: &ServiceKey, list: Option<&ServiceSnapshot>) {
-        // A member that is cut off expires instances that the others still have.
+        // A member that is not fresh may expire instances that the others still have.
         let is_reliable = self.fitness.is_fresh() && self.is_loaded();
         for (id, drain) in self.drains.0.get_mut(service).into_iter().flatten() {
             drain.phase = match drain.phase {

@@ -62,7 +62,7 @@ pub struct ProbeJob {
     /// Returned with the result.
     pub id: TargetId,
     /// The other targets that get the result, if it is shareable.
-    pub followers: Vec<TargetId>,
+    pub shared_targets: Vec<TargetId>,
     /// The instance to probe.
     pub target: Arc<Target>,
     /// Its committed health.

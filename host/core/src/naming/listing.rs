@@ -82,7 +82,7 @@ impl Naming {
     }
 
     /// Returns where a listing for a reader begins that knows `known`, a run and a revision. Returns `None`
-    /// while this member is loading or cut off from the others.
+    /// while this member is loading or not fresh.
     pub fn listing_cursor(&self, now: Millis, known: Option<(u64, u64)>) -> Option<ListingCursor> {
         if !self.is_loaded() || !self.fitness.is_fresh() {
             return None;

@@ -25,14 +25,14 @@ impl Ring {
 
     /// Returns the members that probe. A `suspected` member is left out long before it is DOWN, since it may
     /// have failed together with many instances. A member that suspects most others is probably the one that
-    /// is cut off.
+    /// is disconnected.
     pub(super) fn for_checks(&self, suspected: &BTreeSet<NodeId>) -> Self {
         let members = &self.members - suspected;
         if 2 * members.len() > self.members.len() { Self { this: self.this, members } } else { self.clone() }
     }
 
     /// Returns the ring of a member that probes everything by itself.
-    pub(super) fn alone(&self) -> Self {
+    pub(super) fn without_others(&self) -> Self {
         Self { this: self.this, members: &self.members & &self.this.into_iter().collect() }
     }
 

@@ -178,7 +178,7 @@ impl PrimaryRecord {
         let servers = inherited.into_iter().chain(others).take(MAX_SERVERS).map(|(server, seen, had)| {
             let standing = match seen.role {
                 _ if had => Standing::Inherited,
-                Some(Role::Replica) => Standing::Follower,
+                Some(Role::Replica) => Standing::Replica,
                 _ => Standing::Outsider,
             };
             (server, ServerRecord::new(standing, seen, revision))
@@ -420,7 +420,7 @@ impl PrimaryRecord {
     /// Even the replication is no evidence: MySQL's replicas stream from an empty source without being
     /// rebuilt.
     fn await_choice(&mut self) {
-        if self.servers.values().any(|one| matches!(one.standing, Standing::Follower | Standing::Promoted)) {
+        if self.servers.values().any(|one| matches!(one.standing, Standing::Replica | Standing::Promoted)) {
             self.primary = None;
             self.awaits_choice = true;
             self.exclude(|_| true);

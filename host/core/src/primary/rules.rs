@@ -15,7 +15,7 @@
 //! | standing | example | gets |
 //! |---|---|---|
 //! | `Recorded` | A | writers and readers |
-//! | `Follower` | B, C and D, the replicas of A | readers, while every link up to A works |
+//! | `Replica` | B, C and D, the replicas of A | readers, while every link up to A works |
 //! | `Promoted` | B, after becoming writable | nothing, but may take the record |
 //! | `Outsider` | X, or A after a failover | nothing |
 //! | `Inherited` | A and X, if both had writers before the record | writers, until one is left or chosen |
@@ -36,7 +36,7 @@
 //! Storing a report and an operator's choice are in `mod.rs`, which also defines the terms. Facts, and the
 //! signs of a reinstalled server, are in `server.rs`.
 
-use super::Standing::{Follower, Inherited, Outsider, Promoted, Recorded};
+use super::Standing::{Inherited, Outsider, Promoted, Recorded, Replica};
 use super::{PrimaryRecord, RecordedServer, ServerRecord, Standing, address_of};
 use crate::base::time::Millis;
 use crate::verdicts::roles::Role;
@@ -138,7 +138,7 @@ impl PrimaryRecord {
                     std::mem::replace(&mut known.last_upstream, known.upstream.clone()).is_some();
                 // A replica was repointed, such as C from A to B. That starts its promotion window, in which
                 // the change is evidence for `by_replication` in `successor`.
-                if had_upstream && known.standing == Follower {
+                if had_upstream && known.standing == Replica {
                     self.revision = self.revision.wrapping_add(1);
                     (known.revision, known.standing_revision) = (self.revision, self.revision);
                     known.has_changed_over = true;
@@ -205,10 +205,10 @@ impl PrimaryRecord {
         match known.standing {
             Recorded => Recorded,
             // Only a replica of the recorded server can be promoted, because only a replica has its data.
-            Follower if known.is_candidate() => Promoted,
+            Replica if known.is_candidate() => Promoted,
             // A server that is down or writable keeps its standing: X stays an outsider.
             standing if !is_replica(known) => standing,
-            _ if origin == Some(Recorded) || self.is_blind(known) => Follower,
+            _ if origin == Some(Recorded) || self.is_blind(known) => Replica,
             // For example, B is repointed to X, and no longer gets A's writes.
             _ if origin == Some(Outsider) => Outsider,
             // The link is broken, or the source is unknown or promoted. B must keep its standing when A
@@ -230,7 +230,7 @@ impl PrimaryRecord {
         for (server, standing) in next.collect::<Vec<_>>() {
             self.set_standing(&server, standing);
         }
-        for server in self.select(|known| known.standing == Follower && self.has_link(known)) {
+        for server in self.select(|known| known.standing == Replica && self.has_link(known)) {
             self.servers.entry(server).and_modify(|known| known.is_reader = true);
         }
     }
@@ -302,9 +302,9 @@ impl PrimaryRecord {
         let candidates = || self.servers.iter().filter(|(_, known)| known.is_candidate());
         let promoted = || candidates().filter(|(_, known)| known.standing == Promoted);
         let streaming = || {
-            let followers =
-                self.servers.values().filter(|one| one.standing == Follower || one.has_changed_over);
-            followers.filter(|one| is_replica(one) && one.upstream.is_some())
+            let former_replicas =
+                self.servers.values().filter(|one| one.standing == Replica || one.has_changed_over);
+            former_replicas.filter(|one| is_replica(one) && one.upstream.is_some())
         };
         let by_demotion =
             || self.origin(recorded).filter(|(_, one)| is_replica(recorded) && one.is_candidate());
@@ -315,9 +315,9 @@ impl PrimaryRecord {
         };
         let by_replication = || {
             let is_deserted = !streaming().any(|one| self.streams_from(one, name));
-            let has_follower =
+            let has_own_replica =
                 |server: &str| streaming().any(|one| one.has_changed_over && self.streams_from(one, server));
-            promoted().find(|(server, _)| is_deserted && has_follower(server))
+            promoted().find(|(server, _)| is_deserted && has_own_replica(server))
         };
         let by_new_address = || {
             let id = &recorded.observation.id;
@@ -360,12 +360,12 @@ impl PrimaryRecord {
     ///
     /// The other servers become outsiders, and only those that stream from `successor` become its replicas
     /// again. For example, when the record moves from A to B, C gets no readers until C is repointed to B: C
-    /// does not receive B's writes. If the record was empty, the servers with `Standing::Follower` keep that
+    /// does not receive B's writes. If the record was empty, the servers with `Standing::Replica` keep that
     /// standing.
     pub(super) fn hand_over(&mut self, successor: &str, at: Millis) {
         self.servers.retain(|_, known| !known.is_deregistered);
         let is_first = self.primary.is_none();
-        self.exclude(|known| !is_first || known.standing != Follower);
+        self.exclude(|known| !is_first || known.standing != Replica);
         self.servers.values_mut().for_each(|known| known.has_changed_over = false);
         self.primary = Some(RecordedServer { server: successor.to_owned(), since: at });
         self.awaits_probes = false;

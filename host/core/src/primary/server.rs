@@ -23,8 +23,8 @@ use std::ops::Not;
 pub(crate) const REPLICATION_FACTS: [&str; 7] =
     ["id", "source", "origin", "installation", "link", "channel", "topology"];
 
-// The doc comments of this enum are a part of the OpenAPI document. `Standing::Follower` is a replica of the
-// recorded server, and has nothing to do with Raft. `rules.rs` has an example of each standing.
+// The doc comments of this enum are a part of the OpenAPI document. The API and the stored rows call a
+// replica of the recorded server a `follower`. `rules.rs` has an example of each standing.
 /// The relation of a server to the recorded one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -33,7 +33,8 @@ pub enum Standing {
     /// It has the record.
     Recorded,
     /// It last streamed from the recorded server, also indirectly.
-    Follower,
+    #[serde(rename = "follower")]
+    Replica,
     /// It was a follower, and has become writable.
     Promoted,
     /// It got writers before the record existed, and keeps them until one such server is left or is chosen.
@@ -150,7 +151,7 @@ pub struct ServerRecord {
     /// Whether this replica of the recorded server has switched to another upstream within the [promotion
     /// window](super::PROMOTION_WINDOW). Such a switch shows that the new upstream's promotion is no test.
     pub(super) has_changed_over: bool,
-    /// Whether this replica may get readers: its standing is `Standing::Follower`, and its link worked when
+    /// Whether this replica may get readers: its standing is `Standing::Replica`, and its link worked when
     /// the recorded server last worked.
     pub(super) is_reader: bool,
     /// Whether this server is the recorded server, and is no longer registered. Any other deregistered server
@@ -165,14 +166,14 @@ pub struct ServerRecord {
 
 impl ServerRecord {
     /// Creates an entry whose standing began at `standing_revision`, to convert a record of 0.9.0. A
-    /// `Standing::Follower` gets readers at once.
+    /// `Standing::Replica` gets readers at once.
     pub(crate) fn with_revisions(
         standing: Standing,
         observation: ServerObservation,
         revision: u64,
         standing_revision: u64,
     ) -> Self {
-        let is_reader = standing == Standing::Follower;
+        let is_reader = standing == Standing::Replica;
         Self { is_reader, standing_revision, ..Self::new(standing, observation, revision) }
     }
 
@@ -199,7 +200,7 @@ impl ServerRecord {
     /// replica 10.0.0.2 restarts without `read_only`, and still streams from 10.0.0.1. Nobody has promoted
     /// 10.0.0.2, so that server must not take the record when 10.0.0.1 fails.
     pub fn role(&self) -> Option<Role> {
-        let replicates = self.upstream.is_some() || self.standing == Standing::Follower;
+        let replicates = self.upstream.is_some() || self.standing == Standing::Replica;
         if self.observation.has_channel && replicates { Some(Role::Replica) } else { self.observation.role }
     }
 
@@ -250,7 +251,7 @@ impl ServerRecord {
         let is_detached = next.role == Some(Role::Primary) && !next.has_channel;
         let lineage = self.last_source.as_ref().zip(next.origin.as_ref());
         let has_other_origin = lineage.is_some_and(|(source, origin)| !source.starts_with(origin));
-        self.standing == Standing::Follower && (has_new_id || has_other_origin || (was_absent && is_detached))
+        self.standing == Standing::Replica && (has_new_id || has_other_origin || (was_absent && is_detached))
     }
 
     /// Returns the latest `installation` that the server has reported.

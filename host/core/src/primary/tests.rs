@@ -32,7 +32,7 @@ fn pair() -> PrimaryRecord {
     see(&mut record, "a", writable("1"));
     assert!(record.is_dormant());
     see(&mut record, "b", replica("2", Some("1")));
-    assert_eq!((primary(&record), record.servers()["b"].standing), (Some("a"), Standing::Follower));
+    assert_eq!((primary(&record), record.servers()["b"].standing), (Some("a"), Standing::Replica));
     record
 }
 
@@ -58,7 +58,7 @@ fn a_source_that_matches_no_server_or_several_changes_no_standing() {
         see(&mut record, "b", replica("2", Some(source)));
         see(&mut record, "c", replica("3", Some(source)));
         let standings = ["b", "c"].map(|server| record.servers()[server].standing);
-        assert_eq!(standings, [Standing::Follower, Standing::Outsider]);
+        assert_eq!(standings, [Standing::Replica, Standing::Outsider]);
     }
 }
 
@@ -107,7 +107,7 @@ fn a_switchover_ends_no_record_if_the_former_primary_is_reported_first() {
     see(&mut record, "a", streaming("2"));
     assert_eq!(primary(&record), Some("a"));
     see(&mut record, "b", writable("2"));
-    assert_eq!((primary(&record), record.servers()["a"].standing), (Some("b"), Standing::Follower));
+    assert_eq!((primary(&record), record.servers()["a"].standing), (Some("b"), Standing::Replica));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
 
 use super::status::Gap;
-use super::{Follower, Lane, REMOVED_IN_NACOS, Stop};
+use super::{Lane, NacosLink, REMOVED_IN_NACOS, Stop};
 use crate::entry::{Entry, EntryId, Item, Seen};
 use crate::plan::lacks_holder;
 use crate::report::reason;
@@ -42,7 +42,7 @@ impl Accounts {
     }
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     /// Compares both sides, and reports what differs. Unless `is_following`, it writes only namespaces.
     pub(super) async fn copy_accounts(
         &self,

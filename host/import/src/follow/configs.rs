@@ -6,7 +6,7 @@
 
 use super::accounts::Accounts;
 use super::two_way::ConfigLink;
-use super::{Follower, Lane, Stop, in_turn};
+use super::{Lane, NacosLink, Stop, in_turn};
 use crate::digests::{Listing, TargetDigests, list_source};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::source::{Error, Notice, NoticeKind, Record};
@@ -58,7 +58,7 @@ struct Changes {
     deleted: Vec<EntryId>,
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     pub(super) async fn follow_configs(
         &self,
         entries: BTreeMap<EntryId, Seen>,

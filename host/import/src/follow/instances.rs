@@ -1,8 +1,8 @@
 //! Keeps copies of Muster's ephemeral instances in Nacos.
 
-use super::{Follower, Lane, Stop};
+use super::{Lane, NacosLink, Stop};
 use crate::bases::ServiceBases;
-use crate::copies::{Address, Copies, Inspection, Need, Write, describe};
+use crate::exports::{Address, ExportedInstances, Inspection, Need, Write, describe};
 use crate::source::{Instance, ServiceCache, ServiceName};
 use futures_util::{StreamExt, stream};
 use muster_api::import::ListRegistrations;
@@ -28,7 +28,7 @@ const FIRST_ROUND_STEPS: usize = 50;
 
 /// The state that the rounds of [`Lane::Services`] share with the steps.
 pub(super) struct InstanceLink {
-    copies: RefCell<Copies>,
+    copies: RefCell<ExportedInstances>,
     start: Instant,
     /// The outcome of the last reading of Muster.
     reading: RefCell<Option<Result<(), String>>>,
@@ -36,7 +36,11 @@ pub(super) struct InstanceLink {
 
 impl InstanceLink {
     pub(super) fn new(cluster_id: String) -> Self {
-        Self { copies: Copies::new(cluster_id).into(), start: Instant::now(), reading: None.into() }
+        Self {
+            copies: ExportedInstances::new(cluster_id).into(),
+            start: Instant::now(),
+            reading: None.into(),
+        }
     }
 
     pub(super) fn now(&self) -> Millis {
@@ -67,10 +71,10 @@ impl InstanceLink {
     }
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     /// Reports the state of the copies as a part of a round.
     /// Until the first success, all must have been tried.
-    pub(super) async fn report_copies(&self, link: &InstanceLink, is_first: bool) -> Result<(), Failure> {
+    pub(super) async fn report_exports(&self, link: &InstanceLink, is_first: bool) -> Result<(), Failure> {
         for _ in (0..FIRST_ROUND_STEPS).take_while(|_| is_first && link.is_behind()) {
             sleep(STEP_PAUSE).await;
         }
@@ -97,7 +101,7 @@ impl Follower<'_> {
                     position = Some((list.data.run.clone(), list.data.revision));
                     link.copies.borrow_mut().take_registrations(list.data, &self.selection, link.now());
                     link.reading.replace(Some(Ok(())));
-                    if matches!(self.write_copies(link).await, Err(Stop::Repointed)) {
+                    if matches!(self.write_exports(link).await, Err(Stop::Repointed)) {
                         return;
                     }
                 }
@@ -114,7 +118,7 @@ impl Follower<'_> {
         }
     }
 
-    async fn write_copies(&self, link: &InstanceLink) -> Result<(), Stop> {
+    async fn write_exports(&self, link: &InstanceLink) -> Result<(), Stop> {
         let mut inspections = BTreeMap::<_, Vec<_>>::new();
         let mut count = 0;
         let mut writes = Vec::new();
@@ -143,7 +147,7 @@ impl Follower<'_> {
     }
 
     async fn send_beats(&self, link: &InstanceLink, beats: Vec<(ServiceName, Address, Write)>) {
-        let beat = async |(service, address, write)| self.write_copy(link, &service, &address, write).await;
+        let beat = async |(service, address, write)| self.write_export(link, &service, &address, write).await;
         stream::iter(beats).for_each_concurrent(CONCURRENCY, beat).await;
     }
 
@@ -165,7 +169,7 @@ impl Follower<'_> {
                     let inspection = Inspection { started, listed, publishers, finished: link.now() };
                     let write = link.copies.borrow_mut().decide(service, address, inspection);
                     if let Some(write) = write {
-                        self.write_copy(link, service, address, write).await;
+                        self.write_export(link, service, address, write).await;
                     }
                 }
                 Err(error) => {
@@ -179,9 +183,15 @@ impl Follower<'_> {
         stream::iter(unread).for_each_concurrent(CONCURRENCY, beat).await;
     }
 
-    async fn write_copy(&self, link: &InstanceLink, service: &ServiceName, address: &Address, write: Write) {
+    async fn write_export(
+        &self,
+        link: &InstanceLink,
+        service: &ServiceName,
+        address: &Address,
+        write: Write,
+    ) {
         let exists = match &write {
-            Write::Copy(instance) | Write::Release(instance) => {
+            Write::Export(instance) | Write::Release(instance) => {
                 self.source.register(instance).await.map(|()| true)
             }
             Write::Repair(copy) => self.source.replace_overrides(copy).await.map(|()| true),

@@ -4,7 +4,7 @@
 //! source while the command was stopped looks like one that was created on Muster. Both stay, and are named
 //! once.
 
-use super::{Follower, Stop};
+use super::{NacosLink, Stop};
 use crate::digests::{Listing, TargetDigests, list_source};
 use crate::entry::{EntryId, Kind, Label};
 use crate::services;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 /// Requested page size of the lists of accounts; the node may return less.
 const PAGE_SIZE: u32 = 1_000;
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     fn name_leftover(&self, label: &Label) {
         self.status.borrow_mut().add_leftover(format!(
             "{label} is only on Muster; if it was deleted in Nacos, delete it on Muster too"

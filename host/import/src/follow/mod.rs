@@ -67,7 +67,7 @@ fn in_turn<T>(
     items.cycle().skip((round * count).checked_rem(len).unwrap_or(0)).take(count.min(len))
 }
 
-pub(super) struct Follower<'a> {
+pub(super) struct NacosLink<'a> {
     pub server: &'a NodeClient,
     pub source: &'a Server,
     pub guard: &'a LoopGuard,
@@ -88,7 +88,7 @@ pub(super) struct Follower<'a> {
     pub status: RefCell<FollowStatus>,
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     /// Runs until the source's address leads to the target, or fails when a credential is refused.
     pub(super) async fn run(
         &self,

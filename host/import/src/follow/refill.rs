@@ -3,7 +3,7 @@
 //! Each missing instance has a time of its own, which runs only while its service is readable. Only an outage
 //! of all of Nacos restarts it, because providers cannot register then.
 
-use crate::copies::Address;
+use crate::exports::Address;
 use crate::services::SourceServices;
 use crate::source::{Instance, Service, ServiceName};
 use muster_core::naming::SOURCE_GRACE;

@@ -3,7 +3,7 @@
 use super::connections::ConnectionCounter;
 use super::instances::InstanceLink;
 use super::refill::Refill;
-use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
+use super::{Lane, NacosLink, REMOVED_IN_NACOS, Stop, in_turn};
 use crate::bases::{self, ServiceBases};
 use crate::migration::{JUST_RETURNED, UNREADABLE};
 use crate::report::Report;
@@ -40,7 +40,7 @@ struct ServiceLane {
     rounds: usize,
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     pub(super) async fn follow_services(&self, bases: Option<ServiceBases>) -> Result<(), Failure> {
         let refill_time = if self.is_two_way { self.refill_time } else { Duration::ZERO };
         let mut lane = ServiceLane {
@@ -176,7 +176,7 @@ impl Follower<'_> {
         skipped.into_iter().for_each(|skipped| self.leave_out(Lane::Services, skipped));
         missed.into_iter().for_each(|missed| self.list_difference(Lane::Services, missed.into()));
         if let Some(link) = link {
-            self.report_copies(link, lane.rounds == 0).await?;
+            self.report_exports(link, lane.rounds == 0).await?;
         }
         lane.rounds += 1;
         Ok(())

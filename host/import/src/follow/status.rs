@@ -175,7 +175,7 @@ impl FollowStatus {
         let started = self.lanes[0].completed.min(self.lanes[1].completed)?;
         let mut items: Vec<_> = all().chain(self.items(Gap::Expected)).collect();
         // Commands look for these kinds, so they must not be cut off.
-        items.sort_by_key(|item| (!hides_clients(item), !item.contains(LinkFindings::COPY_FAILED)));
+        items.sort_by_key(|item| (!hides_clients(item), !item.contains(LinkFindings::EXPORT_FAILED)));
         let differences = items.into_iter().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
         Some((started, LinkFindings { seeds: self.seeds, connections: self.connections, differences }))
     }

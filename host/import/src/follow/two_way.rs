@@ -1,6 +1,6 @@
 //! Keeps the formal versions of configurations equal on both sides, by a comparison with their bases.
 
-use super::{Follower, Lane, Stop};
+use super::{Lane, NacosLink, Stop};
 use crate::digests::{Listing, TargetDigests};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::lease::Lease;
@@ -108,7 +108,7 @@ impl<'a> ConfigLink<'a> {
     }
 }
 
-impl Follower<'_> {
+impl NacosLink<'_> {
     /// Reads the direction, and then Muster's configurations.
     pub(super) async fn read_target(&self, link: &mut ConfigLink<'_>) -> Result<(), Failure> {
         link.save_bases().await?;

@@ -96,7 +96,7 @@ impl ObservedProbe {
         if let Some(CheckAttempt::Called { result: Ok(_), is_shareable, .. }) = candidate
             && matches!(baseline, Some(CheckAttempt::Called { is_shareable: true, .. }))
         {
-            trial.state.record_followers(&self.job, *is_shareable);
+            trial.state.record_shared_targets(&self.job, *is_shareable);
         }
         let describe = || {
             let baseline = comparable_verdict(baseline?)?.ok()?;

@@ -59,18 +59,18 @@ impl VersionTrial {
         let is_awaited = || {
             let evidence = self.evidence();
             evidence.needs_comparison(fingerprint(&job.id))
-                || job.followers.iter().any(|id| evidence.awaits(fingerprint(id)))
+                || job.shared_targets.iter().any(|id| evidence.awaits(fingerprint(id)))
         };
         let is_sampled = self.probes.should_sample() || is_behind() || is_awaited();
         (is_sampled && has_capacity()).then(|| self.probes.shadows.clone().try_acquire_owned().ok())?
     }
 
     /// Records a comparison in which the baseline's result was shareable. If the candidate's `is_shareable`
-    /// too, that covers the followers of `job`. Otherwise each needs a probe of its own.
-    pub fn record_followers(&self, job: &ProbeJob, is_shareable: bool) {
+    /// too, that covers the shared targets of `job`. Otherwise each needs a probe of its own.
+    pub fn record_shared_targets(&self, job: &ProbeJob, is_shareable: bool) {
         if is_shareable {
-            self.evidence().cover(job.followers.iter().map(fingerprint));
-        } else if !job.followers.is_empty() {
+            self.evidence().cover(job.shared_targets.iter().map(fingerprint));
+        } else if !job.shared_targets.is_empty() {
             self.probes.allows_sharing.store(false, Ordering::Relaxed);
         }
     }

@@ -61,7 +61,10 @@ async fn link_state(call: &Call<'_>, request: GetLinkState) -> Result<LinkState,
             ServiceKey::new(namespace, request.group_name.as_deref().unwrap_or(DEFAULT_GROUP), &name);
         call.authorize(&service)?;
         instance = migration.as_ref().map(|migration| InstanceCopyState {
-            failed: migration.findings.as_ref().is_some_and(|found| found.may_lack_copy(&service, &address)),
+            failed: migration
+                .findings
+                .as_ref()
+                .is_some_and(|found| found.may_lack_export(&service, &address)),
             lag_millis: migration.lag(date).0,
         });
     }

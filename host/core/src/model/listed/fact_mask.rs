@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FactMask {
     /// Another member checks the instance, and this node receives no writes. The facts are stale.
-    CutOff,
+    Behind,
     /// A change is not committed. The facts are stale.
     Outdated,
     /// In addition, the instance reports a role other than primary, so it is not listed with that one.

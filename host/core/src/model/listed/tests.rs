@@ -46,7 +46,7 @@ fn correcting_a_listed_instance_equals_listing_its_registration() {
             let instance = Arc::new(Instance { healthy, ..Instance::new("127.0.0.1", 80) });
             let listed = Listed::new(&instance, Some(&overlay), Corrections::NONE);
             assert_eq!(listed.corrected(Some(&overlay), None, Corrections::NONE), None);
-            for mask in [FactMask::CutOff, FactMask::Demoted, FactMask::Rejected, FactMask::Ended] {
+            for mask in [FactMask::Behind, FactMask::Demoted, FactMask::Rejected, FactMask::Ended] {
                 let expected = Listed::new(&instance, Some(&overlay), masked(mask));
                 assert_eq!(listed.corrected(Some(&overlay), None, masked(mask)), Some(expected));
             }

@@ -75,7 +75,7 @@ impl Naming {
             self.withdraw_imported(now, &key.client, &key.service);
         }
         let Some(previous) = self.unpublish(now, &key.client, &key.service, reason.is_loss()) else { return };
-        // Its author may have been cut off. If not, it has ended the drains itself.
+        // Its author may have been disconnected. If not, it has ended the drains itself.
         if reason == RemovalReason::Expired {
             self.drains.note_removal(&key.service, &previous.instances, DrainPhase::Unlisted);
         }

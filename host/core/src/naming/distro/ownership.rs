@@ -65,7 +65,7 @@ impl Naming {
     pub(super) fn set_ring(&mut self, ring: Ring) -> Ring {
         let suspected = self.distro.as_ref().map(|distro| distro.view.suspected.clone()).unwrap_or_default();
         self.checks.set_ring(if self.checks.freshness().is_disconnected() {
-            ring.alone()
+            ring.without_others()
         } else {
             ring.for_checks(&suspected)
         });

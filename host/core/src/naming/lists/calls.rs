@@ -286,14 +286,14 @@ impl ServiceSnapshot {
     fn substitutes(&self) -> Option<&Substitutes> {
         let compute = || {
             let passes = LazyCell::new(|| Passes::new(self, self.instances.iter()));
-            let copies = |healthy: bool, is_selected: &dyn Fn(&Listed) -> bool| -> InstanceList {
+            let shown_as = |healthy: bool, is_selected: &dyn Fn(&Listed) -> bool| -> InstanceList {
                 let selected = self.instances.iter().filter(|one| is_selected(one));
                 selected.map(|one| one.shown_as(healthy)).collect()
             };
-            let spared = copies(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
+            let spared = shown_as(true, &|one| has_hiding_failure(self, one) && passes.spare(one));
             // Spared instances hold back newcomers, so they must be known first.
             let with_spared = LazyCell::new(|| self.passes_in(&ClusterFilter::All, Some(&spared)));
-            let held_back = copies(false, &|one| one.awaits_admission() && with_spared.hold_back(one));
+            let held_back = shown_as(false, &|one| one.awaits_admission() && with_spared.hold_back(one));
             drop(with_spared);
             let bound_threshold = bound_threshold(&self.instances);
             let has_any = !spared.is_empty() || !held_back.is_empty() || bound_threshold > 0.0;

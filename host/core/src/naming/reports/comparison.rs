@@ -36,7 +36,7 @@ pub struct BindingCoverage {
     /// Number of those for which another check takes precedence.
     pub overridden: usize,
     /// Number of those that are imported from another registry, and are never probed.
-    pub copied: usize,
+    pub imported: usize,
 }
 
 impl Naming {
@@ -78,10 +78,11 @@ impl Naming {
             coverage.check = Some(check);
         }
         let imported = self.registry.last_known.imported.listed(key);
-        let copies = imported
+        let imported = imported
             .filter(|import| import.location == ProviderLocation::Remote)
             .map(|import| &import.instance);
-        coverage.copied = copies.filter(|one| is_in_scope(one) && !seen.contains(&one.sort_key())).count();
+        coverage.imported =
+            imported.filter(|one| is_in_scope(one) && !seen.contains(&one.sort_key())).count();
         coverage
     }
 }

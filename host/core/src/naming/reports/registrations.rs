@@ -41,7 +41,7 @@ pub struct Registrations {
 
 impl Naming {
     /// Returns the registrations of the services that have changed since `after`, a run and a revision, or
-    /// else of all. Returns `None` while this member is loading or cut off from the others.
+    /// else of all. Returns `None` while this member is loading or not fresh.
     pub fn registrations(&self, now: Millis, after: Option<(u64, u64)>) -> Option<Registrations> {
         if !self.is_loaded() || !self.fitness.is_fresh() {
             return None;

@@ -75,7 +75,7 @@ impl Naming {
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),
-            copied: self.registry.last_known.imported.count(),
+            imported: self.registry.last_known.imported.count(),
             ..self.checks.counters(&self.registry)
         }
     }

@@ -166,7 +166,7 @@ fn demotion_that_cannot_be_committed_applies_locally() {
 }
 
 #[test]
-fn member_that_is_cut_off_marks_the_facts_that_it_cannot_confirm() {
+fn member_that_is_behind_marks_the_facts_that_it_cannot_confirm() {
     let mut node = node(ROLE, &[]);
     let ports = 1..=8;
     for port in ports.clone() {

@@ -243,8 +243,8 @@ impl Api {
                 list.iter().map(|item| instance(name, cluster, item)).collect()
             })?;
             for instance in instances {
-                let is_copy = instance.ephemeral && instance.metadata.contains_key(KEY_COPY);
-                if is_copy { &mut detail.copies } else { &mut detail.instances }.push(instance);
+                let is_exported = instance.ephemeral && instance.metadata.contains_key(KEY_COPY);
+                if is_exported { &mut detail.copies } else { &mut detail.instances }.push(instance);
             }
         }
         detail.derive_kind();

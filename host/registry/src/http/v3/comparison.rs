@@ -121,7 +121,7 @@ pub(super) async fn run(
             |one: &mut CoveredInstance| own_checks.contains(&(key.clone(), &*one.instance.cluster));
         coverage.overridden += coverage.covered.extract_if(.., has_own_check).count();
         let covered = coverage.covered.len();
-        if covered + coverage.overridden + coverage.copied == 0 {
+        if covered + coverage.overridden + coverage.imported == 0 {
             continue;
         }
         let mut service = ComparedService {
@@ -130,7 +130,7 @@ pub(super) async fn run(
             service_name: key.name().to_owned(),
             covered,
             overridden: coverage.overridden,
-            copied: coverage.copied,
+            copied: coverage.imported,
             ..ComparedService::default()
         };
         if check.settings.checker.is_none() {
@@ -178,13 +178,13 @@ async fn probe_all(call: &Call<'_>, check: &SelectedCheck, jobs: Vec<Job>, resul
             let checker = checker.clone();
             running.push(async move { (probe(call, check, checker, &group.0).await, group) }.boxed());
         }
-        let Some((report, (job, mut followers))) = running.next().await else { return };
+        let Some((report, (job, mut shared_targets))) = running.next().await else { return };
         queue.finish(&job.2.instance.ip);
         let Some(ProbeReport { verdict, is_shareable, .. }) = report else { continue };
         if !is_shareable {
-            queue.ready.extend(followers.drain(..).map(|follower| (follower, Vec::new())));
+            queue.ready.extend(shared_targets.drain(..).map(|other| (other, Vec::new())));
         }
-        for (position, _, covered) in followers.iter().chain([&job]) {
+        for (position, _, covered) in shared_targets.iter().chain([&job]) {
             count(&mut result.services[*position], check, covered, &verdict);
         }
         // One example is enough, since all instances run the same check.

@@ -220,7 +220,7 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     scrape.add_single(&all::HELD_EMPTY_PUSHES, counters.held_empty_pushes);
     scrape.add_single(&all::HELD_SERVICES, counters.held_services);
     scrape.add_single(&all::LAST_KNOWN, counters.last_known);
-    scrape.add_single(&all::COPIED, counters.copied);
+    scrape.add_single(&all::COPIED, counters.imported);
     scrape.add_single(&all::CHECK_TARGETS, counters.targets);
     scrape.add_single(&all::CHECKS_RUNNING, counters.checks_running);
     scrape.add_single(&all::CHECKS_WAITING, counters.checks_waiting);

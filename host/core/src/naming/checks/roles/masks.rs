@@ -41,7 +41,7 @@ impl RoleTracker {
     pub(crate) fn follow_return(&mut self, now: Millis, output: &mut Output) {
         self.surveys.end_doubts_soon(now);
         let masked = self.masks.iter().flat_map(|(service, masks)| {
-            let ids = masks.iter().filter(|(_, mask)| **mask == FactMask::CutOff);
+            let ids = masks.iter().filter(|(_, mask)| **mask == FactMask::Behind);
             ids.map(move |(id, _)| (service.clone(), id.clone()))
         });
         for (service, id) in masked.collect::<Vec<_>>() {
@@ -134,7 +134,7 @@ impl RoleTracker {
             let is_stale = freshness.has_outlasted_election(now) && self.has_published_facts(subject);
             // Until writes arrive again, nothing is newer than this node's own last verdict.
             let kept = current.filter(|_| !freshness.is_fresh());
-            self.update_mask(subject, kept.or(is_stale.then_some(FactMask::CutOff)), output);
+            self.update_mask(subject, kept.or(is_stale.then_some(FactMask::Behind)), output);
         }
     }
 

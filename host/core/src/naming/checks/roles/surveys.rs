@@ -184,7 +184,7 @@ impl RoleTracker {
         let Some((before, after)) = record.servers().get(&server).zip(next.servers().get(&server)) else {
             return;
         };
-        let is_promoted = before.standing == Standing::Follower && after.is_writable();
+        let is_promoted = before.standing == Standing::Replica && after.is_writable();
         let has_failed = !after.can_take_writes() && (is_behind || before.can_take_writes());
         let doubted = record.servers().keys().filter(|other| {
             record.admits(other) && (is_promoted || !next.admits(other) || (**other == server && has_failed))

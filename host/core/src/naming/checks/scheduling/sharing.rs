@@ -79,7 +79,7 @@ impl ProbeScheduler {
         let Some(target) = self.get_mut(id) else { return };
         target.is_sharing = true;
         self.schedule_with_jitter(now, id, jitter, timers);
-        job.followers.push(id);
+        job.shared_targets.push(id);
         if check.fact_names.iter().any(|name| !job.facts.contains(name)) {
             let names: BTreeSet<_> = job.facts.iter().chain(&*check.fact_names).cloned().collect();
             job.facts = names.into_iter().collect();
@@ -91,8 +91,8 @@ impl ProbeScheduler {
         if let Some(group) = self.groups.get_mut(key) {
             group.last_start = Some(now);
         }
-        if !job.followers.is_empty() {
-            self.shared_targets.insert(job.id, job.followers.clone());
+        if !job.shared_targets.is_empty() {
+            self.shared_targets.insert(job.id, job.shared_targets.clone());
         }
     }
 

@@ -108,7 +108,7 @@ impl ResolvedCheck {
     ) -> Box<ProbeJob> {
         Box::new(ProbeJob {
             id,
-            followers: Vec::new(),
+            shared_targets: Vec::new(),
             target: Arc::new(self.selected.target(subject.service.key, subject.instance)),
             is_healthy: subject.is_healthy(),
             checker: self.checker.clone(),

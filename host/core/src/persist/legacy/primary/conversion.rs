@@ -36,7 +36,7 @@ impl From<StoredRecord> for PrimaryRecord {
         let servers = old.servers().iter().map(|(server, known)| {
             let standing = match known.claim {
                 _ if old.primary().is_some_and(|primary| primary.server == *server) => Standing::Recorded,
-                PrimaryClaim::Replica => Standing::Follower,
+                PrimaryClaim::Replica => Standing::Replica,
                 PrimaryClaim::Promoted => Standing::Promoted,
                 PrimaryClaim::Inherited => Standing::Inherited,
                 _ => Standing::Outsider,

@@ -68,8 +68,8 @@ fn field<T: std::fmt::Display + PartialEq>(field: &str, source: T, target: T) ->
 fn fields(source: &Host, target: &Host) -> impl Iterator<Item = String> {
     let theirs = &source.metadata;
     let ours = &target.metadata;
-    let is_copy = theirs.contains_key(COPY_MARK) || ours.contains_key(COPY_MARK);
-    let is_ignored = |key: &str| is_copy && (key == COPY_MARK || key.starts_with(RESERVED_PREFIX));
+    let is_exported = theirs.contains_key(COPY_MARK) || ours.contains_key(COPY_MARK);
+    let is_ignored = |key: &str| is_exported && (key == COPY_MARK || key.starts_with(RESERVED_PREFIX));
     let keys = theirs.keys().chain(ours.keys()).map(String::as_str);
     let keys: BTreeSet<_> =
         keys.filter(|key| !is_ignored(key) && theirs.get(*key) != ours.get(*key)).collect();

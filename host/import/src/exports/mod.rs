@@ -28,7 +28,7 @@ const MAX_METADATA_CHARS: usize = 1_024;
 pub(super) type Address = (String, u16);
 
 #[derive(Default)]
-struct CopiedService {
+struct ExportedService {
     slots: BTreeMap<Address, Slot>,
     /// The run of the member that last listed each address.
     runs: BTreeMap<Address, String>,
@@ -37,10 +37,10 @@ struct CopiedService {
     ambiguous: BTreeSet<Address>,
 }
 
-pub(super) struct Copies {
+pub(super) struct ExportedInstances {
     /// The id of Muster's cluster.
     owner: String,
-    services: BTreeMap<ServiceName, CopiedService>,
+    services: BTreeMap<ServiceName, ExportedService>,
     /// Persistent instances that the last reading of Nacos lacked, and whether the one before did too.
     unmatched: BTreeMap<(ServiceName, Address), bool>,
 }
@@ -148,7 +148,8 @@ pub(super) async fn plan(
         .map(|(instance, _)| instance)
         .chain(remote.0.values().flat_map(|(_, instances)| instances));
     for instance in all.filter(|instance| instance.ephemeral) {
-        let texts = slot::copy_of(instance, owner).metadata.into_iter().flat_map(<[String; 2]>::from);
+        let texts =
+            slot::exported_instance(instance, owner).metadata.into_iter().flat_map(<[String; 2]>::from);
         if texts.map(|text| text.encode_utf16().count()).sum::<usize>() > MAX_METADATA_CHARS {
             report.note("long-metadata", name(instance));
         }
@@ -161,7 +162,7 @@ pub(super) async fn plan(
     Ok(())
 }
 
-impl Copies {
+impl ExportedInstances {
     pub(super) fn new(owner: String) -> Self {
         Self { owner, services: BTreeMap::new(), unmatched: BTreeMap::new() }
     }
@@ -200,7 +201,7 @@ impl Copies {
                 service.slots.entry(address).or_default().set_presence(presence, now);
             }
         }
-        self.services.retain(|_, CopiedService { slots, runs, persistent, .. }| {
+        self.services.retain(|_, ExportedService { slots, runs, persistent, .. }| {
             slots.retain(|_, slot| {
                 if list.complete && *slot.presence() == Presence::Unknown {
                     slot.set_presence(Presence::Gone, now);
@@ -220,8 +221,8 @@ impl Copies {
         let mut all = BTreeMap::<_, Listed>::new();
         for instance in instances {
             let listed = all.entry((instance.ip.clone(), instance.port)).or_default();
-            let is_copy = instance.metadata.get(KEY_COPY) == Some(&self.owner);
-            *(if is_copy { &mut listed.copy } else { &mut listed.real }) = Some(instance.clone());
+            let is_exported = instance.metadata.get(KEY_COPY) == Some(&self.owner);
+            *(if is_exported { &mut listed.copy } else { &mut listed.real }) = Some(instance.clone());
         }
         all
     }
@@ -348,7 +349,7 @@ impl Copies {
         let failure = |(name, address, slot): (_, _, &Slot)| {
             let overdue = slot.is_overdue(now).then_some("Nacos still lists it with other values");
             let reason = slot.failure.as_deref().or(overdue)?;
-            Some(format!("instance {}{}{reason}", describe(name, address), LinkFindings::COPY_FAILED))
+            Some(format!("instance {}{}{reason}", describe(name, address), LinkFindings::EXPORT_FAILED))
         };
         self.slots().filter_map(failure).collect()
     }
@@ -379,7 +380,7 @@ mod tests {
 
     #[test]
     fn incomplete_reading_removes_only_what_the_same_run_has_listed() {
-        let mut copies = Copies::new("cluster-1".into());
+        let mut copies = ExportedInstances::new("cluster-1".into());
         let mut read = |run: &str, complete: bool, ports: &[u16]| {
             let instance = |port: &u16| {
                 json!({"ip": "127.0.0.1", "port": port, "clusterName": "DEFAULT", "weight": 1.0, "healthy": true,
@@ -395,7 +396,11 @@ mod tests {
             );
             for slot in copies.services.values_mut().flat_map(|service| service.slots.values_mut()) {
                 if let Presence::Registered(instance) = slot.presence() {
-                    slot.record(Write::Copy(slot::copy_of(instance, "cluster-1")), true, Millis(0));
+                    slot.record(
+                        Write::Export(slot::exported_instance(instance, "cluster-1")),
+                        true,
+                        Millis(0),
+                    );
                 }
             }
             let gone = copies.slots().filter(|(.., slot)| *slot.presence() == Presence::Gone);

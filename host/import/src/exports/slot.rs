@@ -60,7 +60,7 @@ pub(crate) struct Listed {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Write {
     /// Registers or replaces the copy.
-    Copy(Instance),
+    Export(Instance),
     /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
     Release(Instance),
     /// Replaces the operators' values with these, because they hide those of the copy.
@@ -87,7 +87,7 @@ pub(crate) struct Inspection {
 }
 
 /// Returns the copy of `instance` for the cluster with the id `owner`.
-pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
+pub(super) fn exported_instance(instance: &Instance, owner: &str) -> Instance {
     let mut copy = instance.clone();
     let ttl = COPY_TTL.0.to_string();
     // Nacos refuses an interval above the timeouts.
@@ -194,7 +194,7 @@ impl Slot {
         let (Presence::Registered(wanted), Some(copy)) = (&self.presence, &self.listed.copy) else {
             return false;
         };
-        copy.metadata.get(KEY_COPY).is_some_and(|owner| differ(copy, &copy_of(wanted, owner)))
+        copy.metadata.get(KEY_COPY).is_some_and(|owner| differ(copy, &exported_instance(wanted, owner)))
     }
 
     /// Returns whether nothing is left to do.
@@ -263,7 +263,7 @@ impl Slot {
                 has_just_arrived || is_silent_in_nacos
             }
             (Presence::Registered(wanted), Some(copy), None) => {
-                let wanted = copy_of(wanted, owner);
+                let wanted = exported_instance(wanted, owner);
                 let awaits_read_back = self.unconfirmed_since.is_some() && self.read_at < self.read_back_at;
                 awaits_read_back
                     || self.is_outdated(copy, &wanted, now)
@@ -315,7 +315,7 @@ impl Slot {
             _ if has_connection => None,
             (Presence::Registered(wanted), None, None) => {
                 // A copy would overwrite an HTTP registration that the list does not show yet.
-                (!has_http).then(|| Write::Copy(copy_of(wanted, owner)))
+                (!has_http).then(|| Write::Export(exported_instance(wanted, owner)))
             }
             (Presence::Registered(wanted), None, Some(real)) => {
                 let interval = real.metadata.get(KEY_BEAT_INTERVAL).and_then(|text| text.parse::<u32>().ok());
@@ -328,7 +328,7 @@ impl Slot {
                 } else {
                     had_connection
                 };
-                has_left.then(|| Write::Copy(copy_of(wanted, owner)))
+                has_left.then(|| Write::Export(exported_instance(wanted, owner)))
             }
             (Presence::Departed | Presence::Unknown, ..) | (Presence::Gone, None, _) => None,
             (Presence::Gone, Some(copy), _) => {
@@ -339,13 +339,13 @@ impl Slot {
                 // The link sends no heartbeats for an unhealthy copy, so only its provider can revive it.
                 let was_revived =
                     copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
-                let marked = copy_of(wanted, owner);
+                let marked = exported_instance(wanted, owner);
                 let write = if was_revived && !wanted.healthy {
                     Write::Release(Instance { healthy: true, ..wanted.clone() })
                 } else if self.needs_repair(copy, &marked, now) {
                     Write::Repair(Instance { metadata: BTreeMap::new(), ..marked })
                 } else if self.is_outdated(copy, &marked, now) {
-                    Write::Copy(marked)
+                    Write::Export(marked)
                 } else {
                     self.waiting_since = None;
                     return None;
@@ -374,7 +374,7 @@ impl Slot {
                 self.overrides = Some(overrides);
             }
             Write::Beat(_) if exists => return,
-            Write::Copy(copy) => {
+            Write::Export(copy) => {
                 // A list that lags lacks a new copy altogether.
                 self.read_back_at = now + if self.listed.copy.is_some() { READ_BACK_DELAY } else { LIST_LAG };
                 self.unconfirmed_since.get_or_insert(now);
@@ -427,7 +427,7 @@ mod tests {
     }
 
     fn copy(healthy: bool) -> Instance {
-        copy_of(&real(healthy), OWNER)
+        exported_instance(&real(healthy), OWNER)
     }
 
     fn listing(instance: Instance) -> Listed {
@@ -468,7 +468,7 @@ mod tests {
     }
 
     fn rewrite(enabled: bool, weight: f64) -> Option<Write> {
-        Some(Write::Copy(Instance { enabled, weight, ..copy(true) }))
+        Some(Write::Export(Instance { enabled, weight, ..copy(true) }))
     }
 
     /// Returns a slot whose copy was registered at second 0.
@@ -494,14 +494,14 @@ mod tests {
     #[test]
     fn copy_is_written_once_renewed_rarely_and_restored_when_nacos_loses_it() {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
-        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(copy(true))));
         slot.set_listed(Listed::default(), Millis(400));
         assert!(!slot.is_missing(), "a reading that lacks the write is ignored");
         assert_eq!(inspect(&mut slot, 1, listing(copy(true)), http(1)), None);
         assert_eq!(slot.need(OWNER, Millis(29_999)), None);
         assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(copy(true))));
         slot.record(Write::Beat(copy(true)), false, Millis(30_000));
-        assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
+        assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Export(copy(true))));
     }
 
     #[test]
@@ -572,7 +572,7 @@ mod tests {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
         assert_eq!(inspect(&mut slot, 0, listing(real(true)), CONNECTION), None);
         // The list lags behind the clients, in both directions.
-        assert_eq!(inspect(&mut slot, 1, listing(real(true)), NOBODY), Some(Write::Copy(copy(true))));
+        assert_eq!(inspect(&mut slot, 1, listing(real(true)), NOBODY), Some(Write::Export(copy(true))));
         slot.set_presence(Presence::Departed, Millis(5_000));
         assert_eq!(inspect(&mut slot, 5, listing(copy(true)), http(1)), None);
         assert_eq!(inspect(&mut slot, 9, listing(copy(true)), http(1)), None);
@@ -610,15 +610,15 @@ mod tests {
         for (second, updated) in [(5, 2), (10, 3), (17, 3)] {
             assert_eq!(inspect(&mut slot, second, listing(real(true)), http(updated)), None);
         }
-        assert_eq!(inspect(&mut slot, 18, listing(real(true)), http(3)), Some(Write::Copy(copy(true))));
+        assert_eq!(inspect(&mut slot, 18, listing(real(true)), http(3)), Some(Write::Export(copy(true))));
     }
 
     #[test]
     fn unhealthy_copy_gets_no_heartbeat_and_is_released_to_a_provider_that_sends_one() {
         let mut slot = slot(Presence::Registered(real(false)), Listed::default());
-        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Copy(copy(false))));
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(copy(false))));
         assert_eq!(inspect(&mut slot, 30, listing(copy(false)), http(1)), None);
-        assert_eq!(inspect(&mut slot, 31, listing(copy(false)), http(1)), Some(Write::Copy(copy(false))));
+        assert_eq!(inspect(&mut slot, 31, listing(copy(false)), http(1)), Some(Write::Export(copy(false))));
         slot.set_listed(listing(copy(true)), Millis(35_000));
         assert_eq!(inspect(&mut slot, 35, listing(copy(true)), http(2)), None);
         assert_eq!(inspect(&mut slot, 36, listing(copy(true)), http(2)), Some(Write::Release(real(true))));
