@@ -221,7 +221,7 @@ impl TestNode {
                 .get(&key)
                 .map(|s| s.instances.iter().map(|i| i.port).collect())
                 .unwrap_or_default();
-            let publishers = self.naming.publishers(&key);
+            let publishers = self.naming.view().publishers(&key);
             let published: BTreeSet<u16> = publishers.iter().map(|view| view.instance.port).collect();
             assert_eq!(seen, published.into_iter().collect::<Vec<_>>(), "{key}");
             let shown = self.published.get(&key).into_iter().flat_map(|snapshot| &snapshot.instances);
@@ -232,16 +232,16 @@ impl TestNode {
             }
             assert_eq!(self.published.contains_key(&key), self.naming.service_exists(&key), "{key}");
             for view in publishers {
-                let indexed = self.naming.published_by(&view.client).expect("a publisher is a client");
+                let indexed = self.naming.view().published_by(&view.client).expect("a publisher is a client");
                 assert!(indexed.contains(&view), "{view:?}");
             }
-            for subscription in self.naming.subscribers(&key) {
+            for subscription in self.naming.view().subscribers(&key) {
                 let indexed =
-                    self.naming.subscribed_by(&subscription.client).expect("a subscriber is a client");
+                    self.naming.view().subscribed_by(&subscription.client).expect("a subscriber is a client");
                 assert!(indexed.contains(&subscription));
             }
         }
-        let counters = self.naming.counters();
+        let counters = self.naming.view().counters();
         assert_eq!(counters.services, self.published.len());
         assert_eq!(
             counters.targets,
@@ -251,7 +251,7 @@ impl TestNode {
     }
 
     fn persistent_instances(&self) -> usize {
-        let each = (0..3).flat_map(|service| self.naming.publishers(&key(service)));
+        let each = (0..3).flat_map(|service| self.naming.view().publishers(&key(service)));
         each.filter(|view| !view.client.is_ephemeral()).count()
     }
 

@@ -183,7 +183,7 @@ fn memory_after_a_failover_returns_to_that_of_a_fresh_member() {
         [120, 1_200].map(|seconds| {
             member.advance(seconds);
             let instances = usize::from(Survivor::CLIENTS * Survivor::SERVICES_PER_CLIENT);
-            assert_eq!(member.naming.counters().instances, instances);
+            assert_eq!(member.naming.view().counters().instances, instances);
             ALLOCATED.get().wrapping_sub(before) / instances
         })
     };

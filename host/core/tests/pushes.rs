@@ -161,7 +161,7 @@ fn lists_are_pushed_when_pushes_are_switched_on_again() {
     switch(&mut node, false);
     node.register("c", instance(3, "A"));
     node.assert_pushes(70_000, &[]);
-    let subscription = node.naming.subscribers(&service()).remove(0);
+    let subscription = node.naming.view().subscribers(&service()).remove(0);
     assert_eq!(node.naming.push_pending_since(&subscription), Some(Millis(60_000)));
     switch(&mut node, true);
     node.assert_pushes(80_000, &[(70_000, "A")]);

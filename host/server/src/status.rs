@@ -169,7 +169,7 @@ impl StatusCollector {
 
     pub(crate) async fn report(&self) -> StatusReport {
         let naming =
-            self.0.sources.naming.step(|naming, now| (naming.counters(), naming.source_silence(now)));
+            self.0.sources.naming.step(|naming, now| (naming.view().counters(), naming.source_silence(now)));
         let review = timeout(NAMING_TIMEOUT, self.0.sources.grpc.review_connections());
         let (durable, naming, review) = tokio::join!(self.durable(), timeout(NAMING_TIMEOUT, naming), review);
         let (counters, silence) = naming.ok().and_then(Result::ok).unzip();

@@ -1,18 +1,15 @@
-//! The steps and queries of the naming state that concern its [health checks](super::checks).
+//! The steps of the naming state that concern its [health checks](super::checks).
 
-use super::{FactSamples, Naming, ProbeReport, ProbedTargets, TargetId};
+use super::{HealthExplanation, Naming, ProbeReport, ProbedTargets, TargetId};
 use crate::base::ids::ServiceKey;
 use crate::base::targets::TargetDenied;
 use crate::base::time::Millis;
-use crate::checks::health::{CheckProfile, CheckRules, ParamOrigin};
-use crate::checks::named_check::{CheckSource, SelectedCheck};
-use crate::cluster::unchecked::UncheckedReport;
+use crate::checks::health::CheckRules;
+use crate::checks::named_check::SelectedCheck;
 use crate::model::instance::Instance;
-use crate::model::service::{CheckerSettings, ClusterSettings};
-use crate::verdicts::concern::Concern;
-use crate::verdicts::plugin::{Outcome, Target};
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use crate::model::service::ClusterSettings;
+use crate::verdicts::check_state::CheckState;
+use crate::verdicts::plugin::Outcome;
 
 impl Naming {
     /// Handles the result of a probe. A health transition is proposed, and takes effect once committed.
@@ -47,66 +44,16 @@ impl Naming {
         self.checks.probed_targets(&self.registry, plugin)
     }
 
-    /// Returns the exported facts in the last verdicts of the instances that this node checks.
-    pub fn fact_samples(&self) -> FactSamples {
-        self.checks.fact_samples(&self.registry)
-    }
-
-    /// Returns how the instances that this node probes differ from the services that are `known`
-    /// to be unchecked.
-    pub fn unchecked_report(&self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
-        self.checks.unchecked_report(&self.registry, known)
-    }
-
-    /// Returns the concerns of the instances that this node probes, for the next `max` services with any.
-    pub fn service_concerns(
-        &self,
-        after: Option<&ServiceKey>,
-        max: usize,
-    ) -> Vec<(ServiceKey, Vec<Concern>)> {
-        self.checks.evaluator().service_concerns(after, max)
-    }
-
-    /// Returns up to `max` concerns of the instances that this node probes, by [`Instance::metadata_id`].
-    pub fn instance_concerns(&self, service: &ServiceKey, max: usize) -> Vec<(String, Concern)> {
-        self.checks.instance_concerns(&self.registry, service, max)
+    /// Advances the next probe of an explained instance that is passing, to at most one per second.
+    pub fn refresh_verdict(&mut self, now: Millis, explanation: &HealthExplanation) {
+        let is_passing = explanation.instance.check_state() == Some(CheckState::Passing);
+        if let Some(target) = explanation.target.filter(|_| is_passing) {
+            self.checks.refresh(now, target);
+        }
     }
 
     pub(super) fn select_check(&self, service: &ServiceKey, instance: &Instance) -> SelectedCheck {
         self.checks.selector().select(self.registry.view(service), instance)
-    }
-
-    /// Returns the parameters of `check`, and the origin of each.
-    pub(super) fn explain_profile(
-        &self,
-        service: &ServiceKey,
-        cluster: &str,
-        check: &SelectedCheck,
-    ) -> (CheckProfile, Vec<ParamOrigin>) {
-        let (profile, mut origins) = self.checks.selector().profile(service, cluster, check);
-        if let CheckSource::Binding { scope } = &check.source {
-            // A binding stores its timing in the same form as a service cluster.
-            for origin in origins.iter_mut().filter(|origin| origin.is_set_by_check) {
-                origin.source = format!("binding: {scope}");
-            }
-        }
-        (profile, origins)
-    }
-
-    /// Returns the target, checker and timeout of the probe that `instance` would get if
-    /// `settings` were saved.
-    pub fn unsaved_probe(
-        &self,
-        service: &ServiceKey,
-        instance: &Instance,
-        settings: ClusterSettings,
-    ) -> (Target, Arc<CheckerSettings>, Millis) {
-        let mut metadata = self.registry.view(service).metadata.cloned().unwrap_or_default();
-        metadata.clusters.insert(instance.cluster.to_string(), settings.clone());
-        let has_primary_record = metadata.records_primary();
-        let check = SelectedCheck { settings, has_primary_record, ..SelectedCheck::default() };
-        let (profile, _) = self.checks.selector().profile(service, &instance.cluster, &check);
-        (check.target(service, instance), Arc::new(check.settings.checker), profile.timeout)
     }
 
     /// Returns whether health may be set manually, which requires the checker `NONE`.
@@ -141,8 +88,8 @@ impl Naming {
         if settings.checker.is_none() || !self.health_is_manual(service, cluster) {
             return Ok(());
         }
-        let publishers = self.publishers(service);
-        let mut instances = publishers.iter().map(|publisher| &publisher.instance);
+        let publications = self.registry.services.get(service).into_iter().flat_map(|entry| entry.sorted());
+        let mut instances = publications.flat_map(|(_, publication)| publication.instances.iter());
         instances.try_for_each(|instance| {
             let is_checked = !instance.ephemeral && &*instance.cluster == cluster;
             if is_checked { self.options.targets.check_host(&instance.ip) } else { Ok(()) }

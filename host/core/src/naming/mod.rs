@@ -79,6 +79,7 @@ pub use options::{NamingOptions, RESTART_HOLD};
 pub use outage::{OUTAGE_MEMORY, OutageOutcome, OutageReport, ServiceOutage};
 pub use overrides::{OverriddenInstance, OverrideField};
 pub use registry::quota::{QuotaExceeded, Quotas};
+pub use reports::NamingView;
 pub use reports::causes::{CauseKind, InstanceCause};
 pub use reports::census::{ClientUsage, SubscribedApplications};
 pub use reports::comparison::{BindingCoverage, CoveredInstance};

@@ -626,7 +626,7 @@ fn anti_entropy_of_a_large_registry_takes_several_steps() {
     pair.step(1, |naming, now| naming.load(now));
     pair.set_peer_serving(1, true);
     pair.advance(1, |_, _| false);
-    assert_eq!(pair.nodes[1].counters().instances, 3_000);
+    assert_eq!(pair.nodes[1].view().counters().instances, 3_000);
     assert_eq!(pair.nodes[0].ephemeral_checksums(), pair.nodes[1].ephemeral_checksums());
 }
 

@@ -268,7 +268,7 @@ fn a_deregistration_after_a_failover_is_no_loss_on_any_member() {
     run(0, &|naming, now| naming.retain_connection(now, &old));
     run(1, &|naming, now| naming.deregister_at(now, &new, &orders(), Some((IP, 80))));
     (0..18).for_each(|step| run(step % 3, &Naming::tick));
-    assert_eq!(network.nodes.each_ref().map(|naming| naming.counters().instances), [0; 3]);
+    assert_eq!(network.nodes.each_ref().map(|naming| naming.view().counters().instances), [0; 3]);
     assert_eq!(network.lists, [0; 3]);
 }
 

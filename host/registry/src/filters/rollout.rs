@@ -80,7 +80,7 @@ pub async fn current_calls(
     for (snapshot, binding) in bound {
         let subscriptions = loop {
             let service = snapshot.key.clone();
-            match binder.naming.step(move |naming, _| naming.subscribers(&service)).await {
+            match binder.naming.step(move |naming, _| naming.view().subscribers(&service)).await {
                 Err(NamingError::Overloaded) => tokio::time::sleep(OVERLOAD_DELAY).await,
                 result => break result.unwrap_or_default(),
             }

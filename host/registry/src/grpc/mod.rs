@@ -214,8 +214,8 @@ impl ConnectionObserver for GrpcNaming {
                 let mut uses = Vec::new();
                 for id in ids {
                     let client = ClientId::Connection(id.clone());
-                    let published = naming.published_by(&client).into_iter().flatten();
-                    let subscribed = naming.subscribed_by(&client).into_iter().flatten();
+                    let published = naming.view().published_by(&client).into_iter().flatten();
+                    let subscribed = naming.view().subscribed_by(&client).into_iter().flatten();
                     let used = published
                         .map(|entry| UsedResource::Registration(entry.service))
                         .chain(subscribed.map(|entry| UsedResource::Subscription(entry.service.clone())));

@@ -144,7 +144,10 @@ async fn publish(
     let client = client(connection);
     let address = connection.ip.clone();
     let result = grpc_naming.naming.step(move |naming, now| {
-        naming.last_seen(&client).map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
+        naming
+            .view()
+            .last_seen(&client)
+            .map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
     });
     match result.await? {
         Some(result) => result.map_err(|error| registration_error(&error)),
@@ -204,7 +207,7 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
     let is_subscribe = request.subscribe;
     let address = connection.ip.clone();
     let is_connected = grpc_naming.naming.step(move |naming, now| {
-        let is_connected = naming.last_seen(&client).is_some();
+        let is_connected = naming.view().last_seen(&client).is_some();
         match (is_connected, is_subscribe) {
             (true, true) => naming.subscribe_from(now, Some(&address), subscription)?,
             (_, false) => naming.unsubscribe(&client, &service),

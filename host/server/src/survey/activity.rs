@@ -113,8 +113,10 @@ impl ActivityMonitor {
             View::Members => {
                 memory_bytes = tokio::task::spawn_blocking(machine::process).await.ok()?.resident;
                 let services = self.registry.published().keys();
-                let counts =
-                    self.registry.naming.in_steps(services, muster_core::naming::Naming::take_check_count);
+                let counts = self
+                    .registry
+                    .naming
+                    .in_steps(services, |naming, rest| naming.view().take_check_count(rest));
                 let counts = timeout(NAMING_TIMEOUT, counts).await.ok().and_then(Result::ok);
                 checks = counts.map(|counts| counts.into_iter().sum());
             }

@@ -25,7 +25,7 @@ pub(crate) fn member_requests(handlers: &mut RequestHandlers, naming: &NamingHan
 }
 
 async fn own_report(naming: NamingHandle, known: BTreeSet<ServiceKey>) -> Option<UncheckedReport> {
-    naming.step(move |naming, _| naming.unchecked_report(&known)).await.ok()
+    naming.step(move |naming, _| naming.view().unchecked_report(&known)).await.ok()
 }
 
 /// Starts the periodic rounds.

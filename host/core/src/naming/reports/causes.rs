@@ -4,7 +4,7 @@ use crate::base::ids::{ClientId, ServiceKey};
 use crate::base::time::Millis;
 use crate::model::instance::Instance;
 use crate::naming::registry::Publication;
-use crate::naming::{Naming, ProbeState, TargetId};
+use crate::naming::{NamingView, ProbeState, TargetId};
 use crate::verdicts::plugin::Outcome;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl InstanceCause {
     }
 }
 
-impl Naming {
+impl NamingView<'_> {
     /// Returns up to `max` unhealthy instances of a service whose cause this node knows, because it probes
     /// them or tracks their client.
     pub fn causes(
@@ -73,9 +73,10 @@ impl Naming {
         service: &ServiceKey,
         max: usize,
     ) -> Vec<(Arc<Instance>, InstanceCause)> {
-        let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
+        let Some(entry) = self.naming.registry.services.get(service) else { return Vec::new() };
         let instances = entry.publications.iter().flat_map(|(client, publication)| {
-            self.checks
+            self.naming
+                .checks
                 .scheduler()
                 .targets_of(service, client, publication)
                 .map(move |one| (client, publication, one))
@@ -102,11 +103,11 @@ impl Naming {
             let cause = InstanceCause::without_check(kind, is_silent.then_some(last_beat));
             return self.is_responsible_for(client).then_some(cause);
         }
-        let probe = self.checks.state(target?)?;
-        if self.as_listed(service, instance).healthy || !self.checks.ring().owns(client) {
+        let probe = self.naming.checks.state(target?)?;
+        if self.as_listed(service, instance).healthy || !self.naming.checks.ring().owns(client) {
             return None;
         }
-        let checker = self.select_check(service, instance).settings.checker;
+        let checker = self.naming.select_check(service, instance).settings.checker;
         Some(if checker.is_none() {
             InstanceCause::without_check(CauseKind::Manual, None)
         } else {

@@ -2,7 +2,7 @@
 
 use crate::base::ids::{ClientId, ServiceKey};
 use crate::base::time::Millis;
-use crate::naming::{MAX_STEP_ITEMS, Naming};
+use crate::naming::{MAX_STEP_ITEMS, NamingView};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ pub struct ClientUsage {
     pub subscriptions: usize,
 }
 
-impl Naming {
+impl NamingView<'_> {
     /// Removes as many of `services` as fit into one step, and returns their subscribers on this node.
     pub fn take_applications(
         &self,
@@ -44,7 +44,7 @@ impl Naming {
         while work < MAX_READ_SUBSCRIPTIONS
             && let Some(service) = services.pop()
         {
-            let all = self.registry.subscribers.get(&service).map(|all| all.by_client());
+            let all = self.naming.registry.subscribers.get(&service).map(|all| all.by_client());
             let subscribers = all.map_or(0, BTreeMap::len);
             let read = all.into_iter().flat_map(BTreeMap::values).take(MAX_READ_SUBSCRIPTIONS);
             // SDKs send these in place of a name.
@@ -60,14 +60,19 @@ impl Naming {
 
     /// Returns the number of subscribers on this node, for each service that has any.
     pub fn subscriber_counts(&self) -> Vec<(ServiceKey, usize)> {
-        let counts = self.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.by_client().len()));
+        let counts =
+            self.naming.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.by_client().len()));
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
     /// Returns the ephemeral clients that this node is responsible for, with the time of their last activity.
     pub fn own_clients(&self) -> Vec<(ClientId, Millis)> {
-        let own =
-            self.registry.clients.iter().filter(|(id, _)| id.is_ephemeral() && self.is_responsible_for(id));
+        let own = self
+            .naming
+            .registry
+            .clients
+            .iter()
+            .filter(|(id, _)| id.is_ephemeral() && self.is_responsible_for(id));
         own.map(|(id, client)| (id.clone(), client.last_contact.at())).collect()
     }
 
@@ -87,9 +92,9 @@ impl Naming {
                 work += 1;
                 is_visible(key)
             };
-            if let Some(client) = self.registry.clients.get(&id) {
+            if let Some(client) = self.naming.registry.clients.get(&id) {
                 let services = client.services.iter().filter(|key| is_visible(key));
-                let publications = services.filter_map(|key| self.registry.find(&id, key));
+                let publications = services.filter_map(|key| self.naming.registry.find(&id, key));
                 let instances = publications.map(|publication| publication.instances.len()).sum();
                 let subscriptions = client.subscriptions().filter(|entry| is_visible(&entry.service)).count();
                 found.extend((instances + subscriptions > 0).then_some(ClientUsage {
@@ -111,16 +116,20 @@ impl Naming {
             && let Some(key) = services.pop()
         {
             work += 1;
-            let Some(service) = self.registry.services.get(&key) else { continue };
+            let Some(service) = self.naming.registry.services.get(&key) else { continue };
             let mut clusters = BTreeMap::new();
             let publications = service.publications.iter().inspect(|(_, one)| work += one.instances.len());
-            let own = publications.filter(|(client, _)| self.checks.ring().owns(client));
+            let own = publications.filter(|(client, _)| self.naming.checks.ring().owns(client));
             let all = own.flat_map(|(client, publication)| {
-                self.checks.scheduler().targets_of(&key, client, publication)
+                self.naming.checks.scheduler().targets_of(&key, client, publication)
             });
             let probed = all.filter(|(_, target)| target.is_some()).filter(|(instance, _)| {
-                let candidates =
-                    || self.checks.selector().candidates(self.registry.view(&key), &instance.cluster);
+                let candidates = || {
+                    self.naming
+                        .checks
+                        .selector()
+                        .candidates(self.naming.registry.view(&key), &instance.cluster)
+                };
                 let checks = clusters.entry(instance.cluster.clone()).or_insert_with(candidates);
                 checks
                     .iter()

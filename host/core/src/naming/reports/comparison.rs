@@ -6,7 +6,7 @@ use crate::checks::health::{CheckProfile, CheckRules};
 use crate::checks::named_check::SelectedCheck;
 use crate::cluster::message::ProviderLocation;
 use crate::model::instance::Instance;
-use crate::naming::Naming;
+use crate::naming::NamingView;
 use crate::verdicts::facts::KEY_ROLE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub struct BindingCoverage {
     pub imported: usize,
 }
 
-impl Naming {
+impl NamingView<'_> {
     /// Returns what the binding of `scope` would cover of a service, if `rules` were in effect.
     pub fn binding_coverage(
         &self,
@@ -48,7 +48,7 @@ impl Naming {
         scope: &BindingScope,
     ) -> BindingCoverage {
         let mut coverage = BindingCoverage::default();
-        let service = self.registry.view(key);
+        let service = self.naming.registry.view(key);
         let binding = rules.bindings().iter().find(|binding| binding.stored.scope == *scope);
         let Some((entry, binding)) = service.entry.zip(binding) else { return coverage };
         let is_in_scope =
@@ -64,7 +64,7 @@ impl Naming {
                 coverage.overridden += 1;
                 continue;
             }
-            let profile = || self.checks.selector().profile(key, &instance.cluster, &check).0;
+            let profile = || self.naming.checks.selector().profile(key, &instance.cluster, &check).0;
             let listed = self.as_listed(key, instance);
             let is_healthy = listed.healthy;
             let substitute = entry.snapshot.as_ref().and_then(|list| list.substitute(instance));
@@ -77,7 +77,7 @@ impl Naming {
             });
             coverage.check = Some(check);
         }
-        let imported = self.registry.last_known.imported.listed(key);
+        let imported = self.naming.registry.last_known.imported.listed(key);
         let imported = imported
             .filter(|import| import.location == ProviderLocation::Remote)
             .map(|import| &import.instance);

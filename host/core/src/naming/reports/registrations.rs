@@ -7,7 +7,7 @@ use crate::base::ids::ServiceKey;
 use crate::base::time::Millis;
 use crate::model::instance::{Instance, InstanceSortKey};
 use crate::model::listed::Listed;
-use crate::naming::Naming;
+use crate::naming::NamingView;
 use crate::naming::lists::calls::DecidedInstance;
 use crate::naming::lists::query::{ExclusionStep, InstanceQuery};
 use crate::naming::registry::ServiceEntry;
@@ -39,18 +39,18 @@ pub struct Registrations {
     pub services: Vec<RegisteredService>,
 }
 
-impl Naming {
+impl NamingView<'_> {
     /// Returns the registrations of the services that have changed since `after`, a run and a revision, or
     /// else of all. Returns `None` while this member is loading or not fresh.
     pub fn registrations(&self, now: Millis, after: Option<(u64, u64)>) -> Option<Registrations> {
-        if !self.is_loaded() || !self.fitness.is_fresh() {
+        if !self.naming.is_loaded() || !self.naming.fitness.is_fresh() {
             return None;
         }
-        let run = self.options.seed;
+        let run = self.naming.options.seed;
         let after = after.filter(|(known, _)| *known == run).map(|(_, revision)| revision);
         let has_changed = |(key, entry): &(&ServiceKey, &ServiceEntry)| {
             let revisions = entry.snapshot.as_ref().map(|snapshot| snapshot.revision).zip(after);
-            revisions.is_none_or(|(revision, after)| revision > after) || self.dirty.contains(*key)
+            revisions.is_none_or(|(revision, after)| revision > after) || self.naming.dirty.contains(*key)
         };
         let view = |(key, entry): (&ServiceKey, &ServiceEntry)| {
             let mut seen = HashSet::default();
@@ -69,15 +69,15 @@ impl Naming {
             RegisteredService {
                 service: key.clone(),
                 instances: listed.map(|one| one.rendered().clone()).collect(),
-                departed: self.registry.last_known.imported.departed(key).cloned().collect(),
+                departed: self.naming.registry.last_known.imported.departed(key).cloned().collect(),
             }
         };
-        let services = self.registry.services.iter().map(|(key, entry)| (key, &**entry));
+        let services = self.naming.registry.services.iter().map(|(key, entry)| (key, &**entry));
         Some(Registrations {
             run,
-            revision: self.revision,
+            revision: self.naming.revision,
             is_delta: after.is_some(),
-            is_complete: !self.is_in_restart_hold(now) || self.has_loaded_complete_data(),
+            is_complete: !self.naming.is_in_restart_hold(now) || self.naming.has_loaded_complete_data(),
             services: services.filter(has_changed).map(view).collect(),
         })
     }
@@ -85,7 +85,7 @@ impl Naming {
     /// Returns the instances that are held back, or hidden because they fail.
     fn omitted_by_checks<'a>(&self, entry: &'a ServiceEntry) -> HashSet<InstanceSortKey<'a>> {
         let Some(snapshot) = entry.snapshot.as_ref() else { return HashSet::default() };
-        let protection = self.options.protection;
+        let protection = self.naming.options.protection;
         let query = InstanceQuery { clusters: "", healthy_only: false, enabled_only: true, protection };
         let is_omitted = |one: &DecidedInstance<'_>| {
             one.calls.exclusion() == Some(ExclusionStep::Failing) || snapshot.is_held_back(one.instance)

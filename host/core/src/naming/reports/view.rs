@@ -10,8 +10,7 @@ use crate::model::listed::{Corrections, Listed};
 use crate::naming::TargetId;
 use crate::naming::last_contact::ContactSource;
 use crate::naming::registry::Publication;
-use crate::naming::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
-use crate::verdicts::check_state::CheckState;
+use crate::naming::{InstanceOrigin, NamingCounters, NamingView, ProbeState, Subscription};
 use std::sync::Arc;
 
 /// An instance with its publisher.
@@ -58,37 +57,38 @@ pub struct HealthExplanation {
     pub at: Millis,
 }
 
-impl Naming {
+impl NamingView<'_> {
     /// Returns the statistics of this node.
     pub fn counters(&self) -> NamingCounters {
-        let totals = &self.registry.totals;
+        let totals = &self.naming.registry.totals;
         NamingCounters {
-            services: self.registry.services.len(),
+            services: self.naming.registry.services.len(),
             instances: totals.instances,
             subscriptions: totals.subscriptions,
-            clients: self.registry.clients.len(),
+            clients: self.naming.registry.clients.len(),
             connections: totals.connections,
             ephemeral_addresses: totals.ephemeral_addresses,
             persistent_addresses: totals.persistent_addresses,
-            writes: self.write_executors.each_ref().map(|executor| executor.counts),
-            pending_pushes: self.pushes.pending(),
-            held_empty_pushes: self.held_empty_pushes,
-            held_services: self.held.len(),
-            last_known: self.registry.last_known.count(),
-            imported: self.registry.last_known.imported.count(),
-            ..self.checks.counters(&self.registry)
+            writes: self.naming.write_executors.each_ref().map(|executor| executor.counts),
+            pending_pushes: self.naming.pushes.pending(),
+            held_empty_pushes: self.naming.held_empty_pushes,
+            held_services: self.naming.held.len(),
+            last_known: self.naming.registry.last_known.count(),
+            imported: self.naming.registry.last_known.imported.count(),
+            ..self.naming.checks.counters(&self.naming.registry)
         }
     }
 
     /// Returns the member that probes `ip:port` or checks its heartbeats, or `None` on a standalone node.
     pub fn responsible_member(&self, ip: &str, port: u16) -> Option<NodeId> {
-        self.owner_of(&ClientId::address(ip, port, true))
+        self.naming.owner_of(&ClientId::address(ip, port, true))
     }
 
     /// Returns the numbers of clients and of instances that this node is responsible for.
     pub fn responsible_counts(&self) -> (usize, usize) {
-        let clients = self.registry.clients.keys().filter(|id| self.is_responsible_for(id)).count();
-        let publications = self.registry.services.values().flat_map(|service| service.publications.iter());
+        let clients = self.naming.registry.clients.keys().filter(|id| self.is_responsible_for(id)).count();
+        let publications =
+            self.naming.registry.services.values().flat_map(|service| service.publications.iter());
         let owned = publications.filter(|(id, _)| self.is_responsible_for(id));
         (clients, owned.map(|(_, publication)| publication.instances.len()).sum())
     }
@@ -96,23 +96,23 @@ impl Naming {
     /// Returns whether this node is responsible for a client. An HTTP client with instances belongs to its
     /// owner; a connection or a subscriber to the member that it contacts.
     pub fn is_responsible_for(&self, id: &ClientId) -> bool {
-        let Some(client) = self.registry.clients.get(id) else { return false };
+        let Some(client) = self.naming.registry.clients.get(id) else { return false };
         match id {
-            ClientId::Address { .. } if !client.services.is_empty() => self.owns(id),
-            _ => self.distro.is_none() || client.last_contact.source() == ContactSource::Direct,
+            ClientId::Address { .. } if !client.services.is_empty() => self.naming.owns(id),
+            _ => self.naming.distro.is_none() || client.last_contact.source() == ContactSource::Direct,
         }
     }
 
     /// Returns all clients, unordered.
     pub fn clients(&self) -> Vec<ClientId> {
-        self.registry.clients.keys().cloned().collect()
+        self.naming.registry.clients.keys().cloned().collect()
     }
 
     /// Returns the clients that publish in, or subscribe to, a service for which `is_visible` holds.
     /// A client is repeated for each such service.
     pub fn clients_of(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientId> {
-        let services = self.registry.services.iter().filter(|(key, _)| is_visible(key));
-        let subscribed = self.registry.subscribers.iter().filter(|(key, _)| is_visible(key));
+        let services = self.naming.registry.services.iter().filter(|(key, _)| is_visible(key));
+        let subscribed = self.naming.registry.subscribers.iter().filter(|(key, _)| is_visible(key));
         let publishers =
             services.flat_map(|(_, service)| service.publications.iter().map(|(client, _)| client));
         publishers.chain(subscribed.flat_map(|(_, all)| all.by_client().keys())).cloned().collect()
@@ -120,7 +120,7 @@ impl Naming {
 
     /// Returns whether a client publishes in, or subscribes to, a service for which `is_visible` holds.
     pub fn is_client_of(&self, id: &ClientId, is_visible: impl Fn(&ServiceKey) -> bool) -> bool {
-        self.registry.clients.get(id).is_some_and(|client| {
+        self.naming.registry.clients.get(id).is_some_and(|client| {
             client
                 .services
                 .iter()
@@ -131,14 +131,15 @@ impl Naming {
 
     /// Returns the time of a client's last activity, if the client exists.
     pub fn last_seen(&self, client: &ClientId) -> Option<Millis> {
-        self.registry.clients.get(client).map(|client| client.last_contact.at())
+        self.naming.registry.clients.get(client).map(|client| client.last_contact.at())
     }
 
     /// Returns a client's instances, if the client exists.
     pub fn published_by(&self, id: &ClientId) -> Option<Vec<PublisherView>> {
-        let client = self.registry.clients.get(id)?;
+        let client = self.naming.registry.clients.get(id)?;
         let views = client.services.iter().flat_map(|key| {
-            let instances = self.registry.find(id, key).map_or(&[][..], |publication| &publication.instances);
+            let instances =
+                self.naming.registry.find(id, key).map_or(&[][..], |publication| &publication.instances);
             instances.iter().map(|instance| publisher_view(id, key, instance))
         });
         Some(views.collect())
@@ -146,12 +147,12 @@ impl Naming {
 
     /// Returns a client's subscriptions, if the client exists.
     pub fn subscribed_by(&self, id: &ClientId) -> Option<Vec<Arc<Subscription>>> {
-        Some(self.registry.clients.get(id)?.subscriptions().cloned().collect())
+        Some(self.naming.registry.clients.get(id)?.subscriptions().cloned().collect())
     }
 
     /// Returns the instances of a service with their publishers.
     pub fn publishers(&self, service: &ServiceKey) -> Vec<PublisherView> {
-        let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
+        let Some(entry) = self.naming.registry.services.get(service) else { return Vec::new() };
         entry
             .sorted()
             .flat_map(|(id, p)| p.instances.iter().map(|i| publisher_view(id, service, i)))
@@ -160,25 +161,17 @@ impl Naming {
 
     /// Returns the subscriptions to a service.
     pub fn subscribers(&self, service: &ServiceKey) -> Vec<Arc<Subscription>> {
-        let all = self.registry.subscribers.get(service);
+        let all = self.naming.registry.subscribers.get(service);
         all.map(|all| all.by_client().values().cloned().collect()).unwrap_or_default()
     }
 
     /// Returns `instance` as the next snapshot would list it.
     pub(in crate::naming) fn as_listed(&self, service: &ServiceKey, instance: &Arc<Instance>) -> Listed {
         let id = instance.metadata_id();
-        let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&id));
-        let mask = self.checks.roles().masks(service).and_then(|masks| masks.get(&id)).copied();
-        let primary = self.checks.roles().primary_rules(service);
+        let overlay = self.naming.registry.overlays.get(service).and_then(|all| all.get(&id));
+        let mask = self.naming.checks.roles().masks(service).and_then(|masks| masks.get(&id)).copied();
+        let primary = self.naming.checks.roles().primary_rules(service);
         Listed::new(instance, overlay, Corrections { mask, primary: primary.as_ref() })
-    }
-
-    /// Advances the next probe of an explained instance that is passing, to at most one per second.
-    pub fn refresh_verdict(&mut self, now: Millis, explanation: &HealthExplanation) {
-        let is_passing = explanation.instance.check_state() == Some(CheckState::Passing);
-        if let Some(target) = explanation.target.filter(|_| is_passing) {
-            self.checks.refresh(now, target);
-        }
     }
 
     /// Explains the health of the instance at `ip:port`, if it exists.
@@ -189,26 +182,29 @@ impl Naming {
         ip: &str,
         port: u16,
     ) -> Option<HealthExplanation> {
-        let entry = self.registry.services.get(service);
+        let entry = self.naming.registry.services.get(service);
         let publications = entry.into_iter().flat_map(|entry| entry.publications.iter());
         let has_address = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
         let found = publications.filter(|(_, p)| p.instances.iter().any(has_address));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client)).unzip();
         let (registered, target) = match client.zip(publication) {
             Some((client, publication)) => self
+                .naming
                 .checks
                 .scheduler()
                 .targets_of(service, client, publication)
                 .find(|(one, _)| has_address(one))?,
-            None => (self.registry.last_known.instances(service).find(|one| has_address(one))?, None),
+            None => (self.naming.registry.last_known.instances(service).find(|one| has_address(one))?, None),
         };
         let instance = self.as_listed(service, registered);
-        let check = self.select_check(service, registered);
+        let check = self.naming.select_check(service, registered);
         let (profile, origins) = self.explain_profile(service, &instance.cluster, &check);
         let (is_responsible, responsible) = match (client, target) {
             (None, _) => (true, None),
-            (Some(client), Some(_)) => (self.checks.ring().owns(client), self.checks.ring().owner(client)),
-            (Some(client), None) => (self.is_responsible_for(client), self.owner_of(client)),
+            (Some(client), Some(_)) => {
+                (self.naming.checks.ring().owns(client), self.naming.checks.ring().owner(client))
+            }
+            (Some(client), None) => (self.is_responsible_for(client), self.naming.owner_of(client)),
         };
         let is_checked = !instance.ephemeral || target.is_some();
         let target = target.filter(|_| !check.settings.checker.is_none());
@@ -222,11 +218,11 @@ impl Naming {
             profile,
             origins,
             target,
-            probe: target.and_then(|id| self.checks.state(id)),
+            probe: target.and_then(|id| self.naming.checks.state(id)),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),
             silent: publication.map(|publication| now.since(publication.beat.at())),
-            origin: self.origins(now, service).of(registered),
+            origin: self.naming.origins(now, service).of(registered),
             at: now,
             instance,
         })

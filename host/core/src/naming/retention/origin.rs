@@ -112,7 +112,8 @@ impl Naming {
     /// the retention through Distro.
     pub(in crate::naming) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         if matches!(key.client, ClientId::Connection(_)) && self.is_retained(&key.client) {
-            let end = self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace);
+            let ended_at = self.registry.clients.get(&key.client)?.last_contact.at();
+            let end = self.grace_end(ended_at + self.options.reconnect_grace);
             let is_kept = |_: &Millis| self.keeps_clients_of_others(now);
             let isolation_end =
                 self.no_quorum_since.filter(is_kept).map(|at| at + self.options.isolation_grace);

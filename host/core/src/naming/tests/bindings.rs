@@ -76,7 +76,7 @@ impl TestNode {
     }
 
     fn checker_at(&self, port: u16) -> String {
-        self.naming.explain(self.now, &web(), IP, port).unwrap().checker.unwrap_or_default()
+        self.naming.view().explain(self.now, &web(), IP, port).unwrap().checker.unwrap_or_default()
     }
 }
 
@@ -185,7 +185,7 @@ fn own_check_wins_and_then_the_most_specific_binding_or_rule() {
     set_rule(&mut node, "w*");
     assert_eq!(node.checker_at(1), "RULE");
     node.bind(BindingScope { service: "web".into(), ..namespace() }, Some(check("NONE")));
-    assert_eq!(node.naming.counters().targets, 0);
+    assert_eq!(node.naming.view().counters().targets, 0);
     node.set_check("OWN", &[]);
     assert_eq!(node.checker_at(1), "OWN");
 }
@@ -220,14 +220,14 @@ fn each_instance_of_a_batch_has_its_own_verdicts() {
     let mut node = node();
     node.publish(2, vec![at(2), at(3), at(4)]);
     assert_eq!(node.run_failing(&[3]).pop(), Some(vec![1, 2, 4]));
-    let probe = |node: &TestNode| node.naming.explain(node.now, &web(), IP, 3).unwrap().probe.unwrap();
+    let probe = |node: &TestNode| node.naming.view().explain(node.now, &web(), IP, 3).unwrap().probe.unwrap();
     let before = probe(&node);
     node.publish(2, vec![at(3), at(5), at(5)]);
     assert_eq!(probe(&node), before);
     node.bind(namespace(), Some(check("TCP")));
     assert_eq!(node.run_failing(&[5]).pop(), Some(vec![1, 3]));
     node.step(|naming, now| naming.disconnect(now, &connection(2)));
-    assert_eq!(node.naming.counters().targets, 1);
+    assert_eq!(node.naming.view().counters().targets, 1);
 }
 
 #[test]

@@ -109,9 +109,9 @@ fn many_services_follow_new_rules_in_several_steps() {
         node.step(|naming, now| naming.register(now, &client, &service, at(80))).unwrap();
     }
     replace(&mut node, bound("TCP", CheckOverrides::default()));
-    assert!((1..MAX_STEP_ITEMS).contains(&node.naming.counters().targets));
+    assert!((1..MAX_STEP_ITEMS).contains(&node.naming.view().counters().targets));
     node.run_to(0);
-    assert_eq!(node.naming.counters().targets, MAX_STEP_ITEMS);
+    assert_eq!(node.naming.view().counters().targets, MAX_STEP_ITEMS);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn registration_revives_a_persistent_instance_only_without_a_check() {
     node.set_check("NONE", &[]);
     node.run_to(60_000);
     assert_eq!(node.listed(), [(1, false)]);
-    assert_eq!(node.naming.explain(node.now, &web(), IP, 1).unwrap().probe, None);
+    assert_eq!(node.naming.view().explain(node.now, &web(), IP, 1).unwrap().probe, None);
     node.register_persistent(persistent(1));
     assert_eq!(node.listed(), [(1, true)]);
 }
@@ -139,7 +139,7 @@ fn probe_or_second_opinion_that_outlives_its_check_changes_nothing() {
     node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Failed; 2]));
     node.report(Outcome::FailedNow);
     assert!(node.listed()[0].1 && node.opinion_requests.is_empty());
-    assert_eq!(node.naming.counters().checks_running, 0);
+    assert_eq!(node.naming.view().counters().checks_running, 0);
 }
 
 #[test]

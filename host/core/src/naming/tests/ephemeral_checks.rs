@@ -30,7 +30,7 @@ fn listed(node: &TestNode) -> Vec<(bool, usize)> {
 fn ephemeral_instances_are_not_checked_by_default() {
     let mut node = node();
     run_with_heartbeats(&mut node, 60_000, Outcome::Failed);
-    assert_eq!((node.naming.counters().targets, listed(&node)), (0, vec![(true, 0)]));
+    assert_eq!((node.naming.view().counters().targets, listed(&node)), (0, vec![(true, 0)]));
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn check_overrides_heartbeats_until_it_passes() {
     node.set_check("HTTP", &[]);
     run_with_heartbeats(&mut node, 40_000, Outcome::Failed);
     assert_eq!(listed(&node), [(false, 0)]);
-    let explanation = node.naming.explain(node.now, &web(), IP, 80).unwrap();
+    let explanation = node.naming.view().explain(node.now, &web(), IP, 80).unwrap();
     assert_eq!(
         (explanation.checker.as_deref(), explanation.is_responsible, explanation.instance.healthy),
         (Some("HTTP"), true, false)
@@ -54,12 +54,12 @@ fn check_result_is_removed_with_the_checker_or_instance() {
     node.set_check("HTTP", &[]);
     run_with_heartbeats(&mut node, 40_000, Outcome::Failed);
     node.set_check("NONE", &[]);
-    assert_eq!((node.naming.counters().targets, listed(&node)), (0, vec![(true, 0)]));
+    assert_eq!((node.naming.view().counters().targets, listed(&node)), (0, vec![(true, 0)]));
     node.set_check("HTTP", &[]);
     run_with_heartbeats(&mut node, 80_000, Outcome::Failed);
     let client = ClientId::address(IP, 80, true);
     node.step(|naming, now| naming.deregister(now, &client, &web()));
-    assert_eq!(node.naming.counters().targets, 0);
+    assert_eq!(node.naming.view().counters().targets, 0);
     node.run_to(210_000);
     let left = node.rows.0.keys().filter(|key| matches!(key, RowKey::Overlay(..))).count();
     assert_eq!(left, 0);
@@ -159,8 +159,8 @@ fn instance_that_joins_a_batch_loses_its_failure_and_is_reported() {
     run_with_heartbeats(&mut node, 60_000, Outcome::Failed);
     assert_eq!(listed(&node), [(true, 0); 2]);
     assert!(node.published[&web()].checks.skips_batches());
-    assert_eq!(node.naming.counters().unchecked, []);
+    assert_eq!(node.naming.view().counters().unchecked, []);
     node.register(at(80));
     run_with_heartbeats(&mut node, 80_000, Outcome::Failed);
-    assert_eq!((listed(&node), node.naming.counters().unchecked), (vec![(false, 0)], vec![]));
+    assert_eq!((listed(&node), node.naming.view().counters().unchecked), (vec![(false, 0)], vec![]));
 }

@@ -178,10 +178,10 @@ fn clients_can_neither_set_nor_remove_a_fact() {
 fn disabling_the_check_withdraws_facts_and_samples() {
     let mut node = node(&[("muster.facts", "role"), ("muster.metrics", "role")], &[1]);
     check(&mut node, 1, Passed, PRIMARY);
-    assert_eq!(node.naming.fact_samples().samples.len(), 1);
+    assert_eq!(node.naming.view().fact_samples().samples.len(), 1);
     node.propose(set_checker("NONE"));
     node.run_to(node.now.0 + 10_000);
-    assert_eq!((role(&node, 1), node.naming.fact_samples().samples.len()), (None, 0));
+    assert_eq!((role(&node, 1), node.naming.view().fact_samples().samples.len()), (None, 0));
 }
 
 #[test]
@@ -190,14 +190,14 @@ fn metrics_follow_every_verdict_with_bounded_label_values() {
     let mut labels = BTreeSet::new();
     for lag in 0..40 {
         check(&mut node, 1, Passed, &[("lag", &lag.to_string()), ("token", &format!("t{lag}")), ("x", "1")]);
-        let values: Vec<_> = node.naming.fact_samples().samples.into_values().collect();
+        let values: Vec<_> = node.naming.view().fact_samples().samples.into_values().collect();
         let [FactValue::Number(number), FactValue::Text(text)] = &values[..] else { panic!("{values:?}") };
         assert_eq!(*number, f64::from(lag));
         labels.insert(text.clone());
     }
     assert_eq!((labels.len(), labels.contains("other"), listed(&node, 1)), (17, true, Metadata::new()));
     check(&mut node, 1, FailedNow, &[]);
-    assert_eq!(node.naming.fact_samples(), FactSamples::default());
+    assert_eq!(node.naming.view().fact_samples(), FactSamples::default());
 }
 
 fn settings(kind: &str) -> ClusterSettings {
@@ -240,7 +240,7 @@ fn check_set_through_the_api_overrides_the_named_one_until_it_is_removed() {
         TestNode::new(NamingOptions { rules: bound(&[("w*", "REDIS")]), ..NamingOptions::default() });
     node.register_persistent(persistent(1));
     let explained = |node: &TestNode| {
-        let found = node.naming.explain(node.now, &web(), IP, 1).unwrap();
+        let found = node.naming.view().explain(node.now, &web(), IP, 1).unwrap();
         (found.checker.unwrap(), found.check_source)
     };
     let named = CheckSource::Named { name: "REDIS".into(), rule: "settings: service=w*".into() };

@@ -35,8 +35,8 @@ fn flapping_instance_is_suppressed_until_it_is_stable() {
     let mut node = damped("web");
     node.register_persistent(persistent(80));
     assert_eq!(flap(&mut node, 3), [true, true, false]);
-    assert_eq!((node.naming.counters().damped, node.naming.counters().damped_total), (1, 1));
-    let explained = node.naming.explain(node.now, &web(), IP, 80).unwrap();
+    assert_eq!((node.naming.view().counters().damped, node.naming.view().counters().damped_total), (1, 1));
+    let explained = node.naming.view().explain(node.now, &web(), IP, 80).unwrap();
     let damping = explained.profile.damping();
     let source = explained.origins.iter().find(|origin| origin.field == "flapHalfLife").unwrap();
     assert_eq!(source.source, "settings: service=web");
@@ -49,7 +49,7 @@ fn flapping_instance_is_suppressed_until_it_is_stable() {
         assert!(node.now <= release_at + Millis::from_secs(5), "suppressed for longer than reported");
     }
     assert!(node.now >= release_at, "released too early");
-    assert_eq!((node.naming.counters().damped, node.naming.counters().damped_total), (0, 1));
+    assert_eq!((node.naming.view().counters().damped, node.naming.view().counters().damped_total), (0, 1));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn removed_instance_no_longer_counts_as_suppressed() {
     node.register_persistent(persistent(80));
     flap(&mut node, 3);
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
-    assert_eq!(node.naming.counters().damped, 0);
+    assert_eq!(node.naming.view().counters().damped, 0);
     node.register_persistent(persistent(80));
     assert_eq!(flap(&mut node, 2), [true, true], "a new registration starts anew");
 }
@@ -86,16 +86,16 @@ fn unconfirmed_failures_add_no_penalty() {
         node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Passed, Outcome::Passed]));
         assert!(node.listed()[0].1);
     }
-    let explained = node.naming.explain(node.now, &web(), IP, port).unwrap();
+    let explained = node.naming.view().explain(node.now, &web(), IP, port).unwrap();
     let state = explained.probe.unwrap();
     assert!(state.damping.penalty(node.now, &explained.profile.damping()) < 0.01);
-    assert_eq!((state.unconfirmed_failures, node.naming.counters().damped), (10, 0));
+    assert_eq!((state.unconfirmed_failures, node.naming.view().counters().damped), (10, 0));
 
     fail_twice(&mut node);
     let (id, _) = node.opinion_requests.pop().unwrap();
     node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Failed, Outcome::Failed]));
     assert!(!node.listed()[0].1);
-    let state = node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap();
+    let state = node.naming.view().explain(node.now, &web(), IP, port).unwrap().probe.unwrap();
     assert!(
         state.damping.penalty(node.now, &explained.profile.damping()) > 0.5,
         "a confirmed failure adds a penalty"

@@ -53,10 +53,10 @@ fn imported_outlast_the_restart_hold_and_expire_after_the_last_refresh() {
     assert_eq!(ports(&node), [80]);
     import(&mut node, &[80]);
     node.run_to(219_999);
-    assert_eq!((ports(&node), node.naming.counters().last_known), (vec![80], 1));
+    assert_eq!((ports(&node), node.naming.view().counters().last_known), (vec![80], 1));
     assert!(node.naming.service_exists(&web()), "a seeded service and its metadata do not expire");
     node.run_to(220_000);
-    assert_eq!((ports(&node), node.naming.counters().last_known), (vec![], 0));
+    assert_eq!((ports(&node), node.naming.view().counters().last_known), (vec![], 0));
     node.run_to(400_000);
     assert!(!node.naming.service_exists(&web()));
 }
@@ -122,7 +122,7 @@ fn import_two_way(node: &mut TestNode, ports: &[u16]) {
 
 /// Returns the ports of the registered and of the departed instances.
 fn registrations(node: &mut TestNode) -> [Vec<u16>; 2] {
-    let service = node.step(|naming, now| naming.registrations(now, None)).unwrap().services.remove(0);
+    let service = node.step(|naming, now| naming.view().registrations(now, None)).unwrap().services.remove(0);
     [service.instances, service.departed].map(|all| all.iter().map(|instance| instance.port).collect())
 }
 
@@ -166,10 +166,10 @@ fn two_way_hides_a_leftover_but_not_a_provider_that_has_returned() {
 fn registrations_since_a_revision_have_only_changed_services() {
     let mut node = node();
     connect(&mut node, 80);
-    let first = node.step(|naming, now| naming.registrations(now, None)).unwrap();
+    let first = node.step(|naming, now| naming.view().registrations(now, None)).unwrap();
     let since = |node: &mut TestNode, run| {
         let changes =
-            node.step(|naming, now| naming.registrations(now, Some((run, first.revision)))).unwrap();
+            node.step(|naming, now| naming.view().registrations(now, Some((run, first.revision)))).unwrap();
         (changes.is_delta, changes.services.len())
     };
     assert_eq!((since(&mut node, first.run), since(&mut node, first.run + 1)), ((true, 0), (false, 1)));

@@ -19,7 +19,7 @@ fn node_with_last_known(instances: Vec<Instance>) -> TestNode {
 }
 
 fn last_known_count(node: &TestNode) -> usize {
-    node.naming.counters().last_known
+    node.naming.view().counters().last_known
 }
 
 fn pushed(node: &TestNode) -> Vec<Vec<u16>> {
@@ -34,17 +34,17 @@ fn last_known_instances_are_listed_and_pushed() {
     node.subscribe("");
     node.run_to(1_000);
     assert_eq!(pushed(&node), [vec![80, 81]]);
-    assert_eq!(node.naming.counters().held_services, 0);
+    assert_eq!(node.naming.view().counters().held_services, 0);
 }
 
 #[test]
 fn last_known_instances_have_no_client_and_are_not_counted() {
     let node = node_with_last_known(vec![at(80)]);
-    let counters = node.naming.counters();
+    let counters = node.naming.view().counters();
     assert_eq!((counters.instances, counters.services, counters.clients, counters.targets), (0, 0, 0, 0));
     assert_eq!(counters.last_known, 1);
-    assert!(node.naming.publishers(&web()).is_empty());
-    assert!(node.naming.published_by(&ClientId::address(IP, 80, true)).is_none());
+    assert!(node.naming.view().publishers(&web()).is_empty());
+    assert!(node.naming.view().published_by(&ClientId::address(IP, 80, true)).is_none());
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn light_heartbeat_makes_the_client_register_again() {
     let mut node = node_with_last_known(vec![at(80)]);
     assert!(!node.beat(80, None).known);
     assert!(node.beat(80, Some(at(80))).known);
-    assert_eq!((last_known_count(&node), node.naming.counters().instances), (0, 1));
+    assert_eq!((last_known_count(&node), node.naming.view().counters().instances), (0, 1));
 }
 
 #[test]

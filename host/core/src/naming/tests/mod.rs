@@ -469,7 +469,7 @@ fn empty_list_is_not_pushed_before_the_first_registration() {
     node.subscribe("");
     node.run_to(2_000);
     assert_eq!(node.pushes, []);
-    assert_eq!(node.naming.counters().held_empty_pushes, 1);
+    assert_eq!(node.naming.view().counters().held_empty_pushes, 1);
     node.register_persistent(persistent(80));
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
     node.run_to(4_000);
@@ -483,12 +483,15 @@ fn held_empty_list_is_pushed_once_after_the_hold() {
     node.subscribe("");
     node.run_to(59_900);
     assert_eq!(node.pushes, []);
-    assert_eq!(node.naming.counters().held_services, 1);
+    assert_eq!(node.naming.view().counters().held_services, 1);
     // An HTTP subscriber would have expired by now, so it subscribes again, like a polling client.
     node.subscribe("");
     node.run_to(61_000);
     assert_eq!(node.pushes.iter().map(|push| push.1.len()).collect::<Vec<_>>(), [0]);
-    assert_eq!((node.naming.counters().held_services, node.naming.counters().held_empty_pushes), (0, 1));
+    assert_eq!(
+        (node.naming.view().counters().held_services, node.naming.view().counters().held_empty_pushes),
+        (0, 1)
+    );
 }
 
 #[test]
@@ -499,7 +502,7 @@ fn a_provider_that_comes_back_during_the_hold_is_pushed_at_once() {
     node.register(at(80));
     node.run_to(6_000);
     assert_eq!(node.pushes, [(Millis(5_000), vec![80], 1)]);
-    assert_eq!(node.naming.counters().held_services, 0);
+    assert_eq!(node.naming.view().counters().held_services, 0);
 }
 
 #[test]
@@ -521,9 +524,9 @@ fn n201_n106_subscriber_expires_after_30_s_idle() {
     node.run_to(20_000);
     node.subscribe("");
     node.run_to(49_000);
-    assert_eq!(node.naming.counters().subscriptions, 1);
+    assert_eq!(node.naming.view().counters().subscriptions, 1);
     node.run_to(50_020);
-    assert_eq!((node.naming.counters().subscriptions, node.naming.counters().clients), (0, 0));
+    assert_eq!((node.naming.view().counters().subscriptions, node.naming.view().counters().clients), (0, 0));
 }
 
 #[test]
@@ -538,7 +541,7 @@ fn returning_client_does_not_leak_timers() {
             node.run_to(round * 35_000 + (beat + 1) * 5_000);
             assert!(node.beat(81, None).known);
         }
-        assert_eq!((node.listed().len(), node.naming.counters().clients), (1, 1));
+        assert_eq!((node.listed().len(), node.naming.view().counters().clients), (1, 1));
     }
     // Timers from the last 180 s are still pending.
     assert!(timers.iter().all(|timers| *timers <= 10), "{timers:?}");
@@ -552,7 +555,7 @@ fn n107_client_and_publications_expire_after_180_s_idle() {
     assert_eq!(node.listed(), [(80, false)]);
     node.run_to(180_020);
     assert_eq!(node.listed(), []);
-    assert_eq!(node.naming.counters().clients, 0);
+    assert_eq!(node.naming.view().counters().clients, 0);
 }
 
 #[test]
@@ -757,7 +760,7 @@ fn inconclusive_checks_never_change_health() {
         node.report(Outcome::Inconclusive);
     }
     assert_eq!(node.listed(), [(80, true)]);
-    let explained = node.naming.explain(node.now, &web(), IP, 80).unwrap();
+    let explained = node.naming.view().explain(node.now, &web(), IP, 80).unwrap();
     assert_eq!(explained.probe.unwrap().inconclusive, 20);
 }
 
@@ -799,7 +802,7 @@ fn second_opinions_can_overrule_a_failure() {
     assert!(node.listed()[0].1);
     let port = node.listed()[0].0;
     assert_eq!(
-        node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap().unconfirmed_failures,
+        node.naming.view().explain(node.now, &web(), IP, port).unwrap().probe.unwrap().unconfirmed_failures,
         1
     );
 
@@ -879,7 +882,7 @@ fn a_target_is_never_checked_twice_at_a_time() {
     node.register_persistent(persistent(80));
     node.run_to(60_000);
     assert_eq!(node.probes.len(), 1);
-    let overlapped = node.naming.counters().checks_overlapped;
+    let overlapped = node.naming.view().counters().checks_overlapped;
     assert!(overlapped > 5, "{overlapped}");
     node.report(Outcome::Passed);
     node.run_to(70_000);
@@ -893,11 +896,11 @@ fn overload_delays_checks_without_failing_them() {
     (0..20).for_each(|port| node.register_persistent(persistent(port)));
     node.run_to(20_000);
     assert_eq!(node.probes.len(), 2);
-    assert_eq!(node.naming.counters().checks_waiting, 18);
+    assert_eq!(node.naming.view().counters().checks_waiting, 18);
     for _ in 0..18 {
         node.report(Outcome::Passed);
     }
-    let counters = node.naming.counters();
+    let counters = node.naming.view().counters();
     assert_eq!((counters.checks_waiting, counters.checks_running), (0, 2));
     assert!(node.probes.last().is_some_and(|(_, job)| job.lateness > Millis(1_000)), "{:?}", node.probes);
     assert!(node.listed().iter().all(|(_, healthy)| *healthy));
@@ -924,7 +927,7 @@ fn probe_result_for_a_removed_instance_is_ignored() {
     node.register_persistent(persistent(81));
     node.report(Outcome::FailedNow);
     assert_eq!(node.listed(), [(81, true)]);
-    assert_eq!(node.naming.counters().checks_running, 0);
+    assert_eq!(node.naming.view().counters().checks_running, 0);
 }
 
 #[test]
@@ -988,6 +991,6 @@ fn many_empty_services_are_removed_in_several_steps_and_leave_nothing() {
     node.step(Naming::tick);
     assert_eq!(node.published.len(), 2 * MAX_STEP_ITEMS);
     node.run_to(200_000);
-    assert_eq!(node.naming.counters(), NamingCounters::default());
+    assert_eq!(node.naming.view().counters(), NamingCounters::default());
     assert_eq!((node.published.len(), node.naming.registry.services.capacity()), (0, 0));
 }

@@ -137,7 +137,7 @@ impl Site {
     }
 
     fn is_late(&self) -> bool {
-        self.node.naming.counters().checks_late_by.is_some()
+        self.node.naming.view().counters().checks_late_by.is_some()
     }
 }
 

@@ -22,7 +22,7 @@ fn newest_registration_is_listed_and_pushed_for_any_client_types() {
             node.pushes.clear();
             register(&mut node, client, version);
             assert_eq!(listed(&node), [version], "{first}, then {second}");
-            let explanation = node.naming.explain(node.now, &web(), IP, 80).unwrap();
+            let explanation = node.naming.view().explain(node.now, &web(), IP, 80).unwrap();
             assert_eq!(explanation.instance.metadata.get("v"), Some(version));
             node.run_to(node.now.0 + 1_000);
             assert_eq!(node.pushes.len(), 1);

@@ -53,7 +53,7 @@ fn several_new_writable_servers_are_a_conflict() {
     let mut node = node(SINGLE_PRIMARY, &[1, 2, 3]);
     answer(&mut node, 6_000, &[WRITABLE; 3]);
     assert_eq!((shown(&node), recorded(&node), status(&node).rivals.len()), (vec![], None, 3));
-    let causes = node.naming.causes(node.now, &web(), 3);
+    let causes = node.naming.view().causes(node.now, &web(), 3);
     assert_eq!(causes.len(), 3);
     for (instance, cause) in causes {
         assert_eq!((cause.code.as_deref(), role(&node, instance.port)), (Some("host.second-primary"), None));
@@ -208,7 +208,7 @@ fn an_election_delays_no_verdict() {
     let mut node = node(&[], &[1, 2]);
     answer(&mut node, 10_000, &[NO_ROLE; 2]);
     let failures = |node: &TestNode| {
-        node.naming.explain(node.now, &web(), IP, 1).unwrap().probe.unwrap().counts.failures()
+        node.naming.view().explain(node.now, &web(), IP, 1).unwrap().probe.unwrap().counts.failures()
     };
     while failures(&node) < 2 {
         answer(&mut node, 100, &[FROZEN, NO_ROLE]);

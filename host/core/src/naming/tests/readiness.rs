@@ -103,7 +103,8 @@ fn copies_replace_as_many_instances_that_have_passed_their_check() {
 #[test]
 fn another_registry_gets_no_instance_that_is_held_back_or_hidden() {
     let registered = |node: &mut TestNode| {
-        let service = node.step(|naming, now| naming.registrations(now, None)).unwrap().services.remove(0);
+        let service =
+            node.step(|naming, now| naming.view().registrations(now, None)).unwrap().services.remove(0);
         let mut all = Vec::from_iter(service.instances.iter().map(|one| (one.port, one.healthy)));
         all.sort_unstable();
         all
@@ -123,7 +124,7 @@ fn newcomer_is_probed_every_second_and_listed_at_its_first_pass() {
     let mut node = node(readiness("HTTP"));
     node.publish(3, vec![at(3)]);
     assert_eq!(node.run_failing(&[3]), [[1, 2]]);
-    let explanation = node.naming.explain(node.now, &web(), IP, 3).unwrap();
+    let explanation = node.naming.view().explain(node.now, &web(), IP, 3).unwrap();
     assert!((39..=41).contains(&explanation.probe.unwrap().runs));
     assert_eq!(
         (explanation.profile.max_interval, explanation.profile.timeout),
@@ -165,7 +166,7 @@ fn contradicting_probe_is_repeated_after_a_second_unless_the_binding_sets_the_in
 #[test]
 fn refresh_probes_a_passing_instance_at_most_once_a_second() {
     let mut node = node(readiness("HTTP"));
-    let explain = |node: &TestNode| node.naming.explain(node.now, &web(), IP, 1).unwrap();
+    let explain = |node: &TestNode| node.naming.view().explain(node.now, &web(), IP, 1).unwrap();
     let before = explain(&node).probe.unwrap().runs;
     for _ in 0..100 {
         let explanation = explain(&node);
@@ -243,7 +244,8 @@ fn first_check_holds_back_newcomers_and_keeps_its_timing() {
     node.publish(3, vec![at(3)]);
     assert_eq!(plain.run_failing(&[3]), [vec![1, 2, 3], vec![1, 2]]);
     assert_eq!(node.run_failing(&[3]), [[1, 2]]);
-    let [plain, first] = [&plain, &node].map(|node| node.naming.explain(node.now, &web(), IP, 3).unwrap());
+    let [plain, first] =
+        [&plain, &node].map(|node| node.naming.view().explain(node.now, &web(), IP, 3).unwrap());
     assert_eq!((first.profile, node.state(3)), (plain.profile, Failing));
     assert!(first.probe.unwrap().runs <= plain.probe.unwrap().runs + 8);
     assert_eq!(node.run_failing(&[]), [vec![1, 2], vec![1, 2, 3]]);

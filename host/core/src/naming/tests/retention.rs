@@ -26,7 +26,7 @@ fn copy(node: &mut TestNode, ports: &[u16], two_way: bool) {
 }
 
 fn origin(node: &TestNode) -> (OriginKind, Option<u64>) {
-    let origin = node.naming.explain(node.now, &web(), IP, 80).unwrap().origin;
+    let origin = node.naming.view().explain(node.now, &web(), IP, 80).unwrap().origin;
     assert_eq!(origin.source.as_deref(), (origin.kind == OriginKind::Imported).then_some(SOURCE));
     (origin.kind, origin.remaining_millis)
 }

@@ -179,8 +179,10 @@ fn member_that_is_behind_marks_the_facts_that_it_cannot_confirm() {
     let stale = |node: &TestNode| -> Vec<u16> {
         ports.clone().filter(|port| listed(node, *port).get("muster.facts.stale").is_some()).collect()
     };
-    let remote: Vec<u16> =
-        ports.clone().filter(|port| node.naming.responsible_member(IP, *port) == Some(NodeId(2))).collect();
+    let remote: Vec<u16> = ports
+        .clone()
+        .filter(|port| node.naming.view().responsible_member(IP, *port) == Some(NodeId(2)))
+        .collect();
     assert!((1..8).contains(&remote.len()), "{remote:?}");
     node.step(|naming, now| naming.checks.set_freshness(now, Freshness::Behind { since: now }));
     node.run_to(node.now.0 + 4_000);

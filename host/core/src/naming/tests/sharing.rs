@@ -143,7 +143,7 @@ fn result_skips_later_registrations_and_survives_the_probed_instance() {
     provider.register(&interface(2), at(81));
     provider.answer(&job, Passed);
     assert_eq!([Passing, Pending].map(|state| provider.count(state)), [1, 2]);
-    assert_eq!(provider.node.naming.counters().checks_running, 0);
+    assert_eq!(provider.node.naming.view().counters().checks_running, 0);
     provider.run(1_100, Passed);
     assert_eq!(provider.count(Passing), 3);
 }
@@ -201,11 +201,11 @@ fn dark_provider_takes_one_slot_and_queued_interfaces_start_together() {
     let dark = provider.next_probe();
     (100..110).for_each(|number| provider.register(&interface(number), at(81)));
     provider.node.run_to(provider.node.now.0 + 8_000);
-    assert_eq!(provider.node.naming.counters().checks_overlapped, 1);
+    assert_eq!(provider.node.naming.view().counters().checks_overlapped, 1);
     provider.answer(&dark, Failed);
     assert_eq!(provider.run(100, Passed).len(), 1);
     assert_eq!(provider.count(Pending), 0);
-    assert_eq!(provider.node.naming.counters().checks_waiting, 0);
+    assert_eq!(provider.node.naming.view().counters().checks_waiting, 0);
 }
 
 #[test]

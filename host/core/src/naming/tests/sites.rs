@@ -272,7 +272,7 @@ fn copies_from_nacos_keep_callers_and_are_not_served() {
         node.step(|naming, now| naming.import_instances(now, &web(), seeds, None, lifetime)).unwrap();
         assert_eq!((node.called(""), node.serving()), (vec![1, 2], vec![]));
     }
-    let registered = node.naming.registrations(node.now, None).unwrap().services;
+    let registered = node.naming.view().registrations(node.now, None).unwrap().services;
     assert!(registered.iter().all(|service| service.instances.is_empty()));
 }
 

@@ -16,12 +16,12 @@ fn run(node: &mut TestNode, seconds: u64, code: &str) {
 }
 
 fn reported(node: &TestNode) -> Vec<String> {
-    let items = node.naming.counters().unchecked_instances.items;
+    let items = node.naming.view().counters().unchecked_instances.items;
     items.into_iter().map(|item| format!("{} {}", item.target.unwrap(), item.code)).collect()
 }
 
 fn is_checked(node: &mut TestNode) -> bool {
-    node.naming.unchecked_report(&[web()].into()).checked.contains(&web())
+    node.naming.view().unchecked_report(&[web()].into()).checked.contains(&web())
 }
 
 #[test]
@@ -34,8 +34,11 @@ fn one_instance_without_verdicts_is_reported_within_a_minute_at_any_interval() {
         assert!(reported(&node).is_empty());
         run(&mut node, 30, "plugin.quarantined");
         assert_eq!(reported(&node), ["10.0.0.5:1 mysql.login"], "{interval}");
-        assert_eq!(node.naming.counters().unchecked, [(web(), 1)]);
-        assert_eq!(node.naming.unchecked_report(&[].into()).new[0].message, "MYSQL on 10.0.0.5:1: why");
+        assert_eq!(node.naming.view().counters().unchecked, [(web(), 1)]);
+        assert_eq!(
+            node.naming.view().unchecked_report(&[].into()).new[0].message,
+            "MYSQL on 10.0.0.5:1: why"
+        );
         assert_eq!(node.listed(), [(1, true), (2, true)]);
     }
 }

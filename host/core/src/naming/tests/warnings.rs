@@ -18,7 +18,7 @@ fn warning_after(node: &mut TestNode, outcome: Outcome) -> (Option<String>, usiz
     run_until_probe(node);
     node.report(outcome);
     let seen = node.published[&web()].instances[0].metadata.get("muster.warning").map(str::to_owned);
-    (seen, node.naming.counters().warned.first().map_or(0, |(_, count)| *count))
+    (seen, node.naming.view().counters().warned.first().map_or(0, |(_, count)| *count))
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn warning_is_cleared_after_three_verdicts_without_one() {
     assert_eq!(after.map(|outcome| warning_after(&mut node, outcome).1), [1, 1, 1, 0]);
     warning_after(&mut node, Outcome::Warning);
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
-    assert_eq!(node.naming.counters().warned, []);
+    assert_eq!(node.naming.view().counters().warned, []);
 }
 
 #[test]

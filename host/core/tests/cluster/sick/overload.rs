@@ -121,7 +121,8 @@ fn a_failure_that_is_over_before_its_write_is_never_committed() {
 fn the_age_of_a_backlog_shows_until_its_verdicts_are_committed() {
     let mut cluster = Cluster::with(0..3, 40_000);
     let backlog = |cluster: &Cluster| {
-        let since = cluster.network.nodes.iter().filter_map(|node| node.counters().verdicts_waiting_since);
+        let since =
+            cluster.network.nodes.iter().filter_map(|node| node.view().counters().verdicts_waiting_since);
         since.min().map(|since| cluster.network.now.since(since).0 / 10_000)
     };
     assert_eq!(backlog(&cluster), None);

@@ -62,5 +62,5 @@ fn a_failed_saved_instance_gets_calls_only_after_it_has_registered_and_passed() 
     (0..3).for_each(|port| cluster.start(port, 1, 0));
     cluster.run(20);
     assert_eq!(cluster.called(0, 0), [0, 1, 2]);
-    assert!(cluster.network.nodes.iter().all(|node| node.counters().targets == 3));
+    assert!(cluster.network.nodes.iter().all(|node| node.view().counters().targets == 3));
 }

@@ -213,8 +213,11 @@ impl World {
 
     /// Returns the member that probes a server, in the view of the first that runs.
     pub(crate) fn prober_of(&self, port: u16) -> usize {
-        let member =
-            self.nodes.iter().flatten().find_map(|node| node.naming.responsible_member(DATABASE_IP, port));
+        let member = self
+            .nodes
+            .iter()
+            .flatten()
+            .find_map(|node| node.naming.view().responsible_member(DATABASE_IP, port));
         member.map_or(0, |id| id.0 as usize - 1)
     }
 

@@ -28,9 +28,9 @@ pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
     let principal = call.principal.clone();
     let visible = move |naming: &mut Naming, _| {
         if may_read_all(&principal) {
-            naming.clients()
+            naming.view().clients()
         } else {
-            naming.clients_of(|key| may_read(&principal, key))
+            naming.view().clients_of(|key| may_read(&principal, key))
         }
     };
     let clients = call.app.naming.step(visible).await?;
@@ -65,8 +65,8 @@ async fn read_client<T: Send + 'static>(
     let principal = call.principal.clone();
     let key = id.clone();
     let found = call.app.naming.step(move |naming, _| {
-        let is_visible =
-            may_read_all(&principal) || naming.is_client_of(&key, |service| may_read(&principal, service));
+        let is_visible = may_read_all(&principal)
+            || naming.view().is_client_of(&key, |service| may_read(&principal, service));
         is_visible.then(|| read(naming, &key)).flatten()
     });
     let found = found.await?.ok_or_else(|| unknown(&id))?;
@@ -79,7 +79,7 @@ pub(crate) fn unknown(id: &ClientId) -> ApiError {
 
 /// Returns a client and the time of its last activity, or 404 (N159).
 pub(crate) async fn last_seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError> {
-    let (id, last_seen) = read_client(call, Naming::last_seen).await?;
+    let (id, last_seen) = read_client(call, |naming, id| naming.view().last_seen(id)).await?;
     Ok((id, call.app.clock.date_of(last_seen)))
 }
 
@@ -118,7 +118,7 @@ fn local_connection(app: &NamingApi, id: &str) -> Option<ConnectionDetails> {
 
 /// Returns a client's instances, or 404.
 pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
-    let (_, mut found) = read_client(call, Naming::published_by).await?;
+    let (_, mut found) = read_client(call, |naming, id| naming.view().published_by(id)).await?;
     found.retain(|entry| call.may_read(&entry.service));
     found.sort_by(|a, b| (&a.service, &a.instance.ip).cmp(&(&b.service, &b.instance.ip)));
     Ok(found)
@@ -126,7 +126,7 @@ pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, Api
 
 /// Returns a client's subscriptions, or 404.
 pub(crate) async fn subscribed(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
-    let (_, mut found) = read_client(call, Naming::subscribed_by).await?;
+    let (_, mut found) = read_client(call, |naming, id| naming.view().subscribed_by(id)).await?;
     found.retain(|entry| call.may_read(&entry.service));
     Ok(found)
 }
@@ -136,7 +136,7 @@ pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, Ap
     let service = forms::service(call)?;
     let filter = AddressFilter::read(call)?;
     let key: ServiceKey = service;
-    let found = call.app.naming.step(move |naming, _| naming.publishers(&key)).await?;
+    let found = call.app.naming.step(move |naming, _| naming.view().publishers(&key)).await?;
     Ok(found.into_iter().filter(|view| filter.matches(&view.instance.ip, view.instance.port)).collect())
 }
 

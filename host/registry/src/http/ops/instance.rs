@@ -74,7 +74,7 @@ pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
     }
     let publishers = call.app.naming.step(move |naming, now| {
         let id = ClientId::address(&ip, port, true);
-        let is_registered = naming.is_client_of(&id, |key| *key == service);
+        let is_registered = naming.view().is_client_of(&id, |key| *key == service);
         naming.deregister(now, &id, &service);
         if is_registered { Vec::new() } else { naming.connections_at(&service, &ip, port) }
     });

@@ -46,8 +46,11 @@ async fn statistics(call: &Call<'_>) -> Result<(NamingMetrics, Option<usize>), A
     }
     // SDKs request the status automatically (`getServerStatus`), so only the statistics require a permission.
     call.require(AccessRequirement::Permission(Action::Read, ResourceKind::Node)).await?;
-    let (counters, (responsible_client_count, responsible_instances)) =
-        call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
+    let (counters, (responsible_client_count, responsible_instances)) = call
+        .app
+        .naming
+        .step(|naming, _| (naming.view().counters(), naming.view().responsible_counts()))
+        .await?;
     let counts = NamingMetricCounts {
         service_count: counters.services,
         instance_count: counters.instances,
@@ -102,6 +105,6 @@ pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<Responsib
 
 async fn responsible(call: &Call<'_>, ip: String, port: u16) -> Result<ResponsibleMember, ApiError> {
     let peers = &call.app.peers;
-    let member = call.app.naming.step(move |naming, _| naming.responsible_member(&ip, port)).await?;
+    let member = call.app.naming.step(move |naming, _| naming.view().responsible_member(&ip, port)).await?;
     Ok(ResponsibleMember { responsible_server: peers.address_of(member.unwrap_or(peers.own_id())) })
 }

@@ -115,6 +115,8 @@ pub(crate) async fn local(
     let service = query.service.clone();
     let ip = query.ip.clone();
     let matches = move |one: &Arc<Subscription>| ip.as_deref().is_none_or(|ip| ip == &*one.ip);
-    Ok(push_state::of(app, move |naming| naming.subscribers(&service).into_iter().filter(matches).collect())
-        .await?)
+    Ok(push_state::of(app, move |naming| {
+        naming.view().subscribers(&service).into_iter().filter(matches).collect()
+    })
+    .await?)
 }

@@ -53,7 +53,8 @@ pub(crate) async fn respond(
 }
 
 async fn local(app: &NamingApi, service: ServiceKey) -> Option<BoundedList<(String, InstanceCause)>> {
-    let causes = app.naming.step(move |naming, now| naming.causes(now, &service, MAX_CAUSES)).await.ok()?;
+    let causes =
+        app.naming.step(move |naming, now| naming.view().causes(now, &service, MAX_CAUSES)).await.ok()?;
     let is_full = causes.len() >= MAX_CAUSES;
     let dated = causes.into_iter().map(|(instance, cause)| {
         let since = cause.since.map(|since| app.clock.date_of(since));

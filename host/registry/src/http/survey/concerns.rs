@@ -60,7 +60,7 @@ pub(crate) async fn respond(app: Arc<NamingApi>, service: ServiceKey) -> Option<
 }
 
 async fn local(app: &NamingApi, service: ServiceKey) -> Option<Vec<(String, Concern)>> {
-    let step = app.naming.step(move |naming, _| naming.instance_concerns(&service, MAX_CONCERNS));
+    let step = app.naming.step(move |naming, _| naming.view().instance_concerns(&service, MAX_CONCERNS));
     let mut concerns = step.await.ok()?;
     concerns.iter_mut().for_each(|(_, concern)| concern.since = app.clock.date_of(concern.since));
     Some(concerns)

@@ -61,7 +61,7 @@ pub async fn subscribed(app: Arc<NamingApi>, mut services: Vec<ServiceKey>) -> V
 }
 
 async fn local(app: &NamingApi) -> Result<Counts, crate::naming::NamingError> {
-    Ok(app.naming.step(|naming, _| naming.subscriber_counts()).await?.into_iter().collect())
+    Ok(app.naming.step(|naming, _| naming.view().subscriber_counts()).await?.into_iter().collect())
 }
 
 /// Holds the lock during the request, so that concurrent callers share one.
@@ -90,5 +90,5 @@ async fn remote(app: &NamingApi) -> Arc<Aggregated<Counts>> {
 
 /// Handles [`SUBSCRIBER_COUNTS`].
 pub(crate) async fn respond(app: Arc<NamingApi>, (): ()) -> Option<BoundedList<(ServiceKey, usize)>> {
-    Some(app.naming.step(|naming, _| naming.subscriber_counts()).await.ok()?.into_iter().collect())
+    Some(app.naming.step(|naming, _| naming.view().subscriber_counts()).await.ok()?.into_iter().collect())
 }

@@ -25,8 +25,9 @@ impl LocalReport {
         let mut report = Self::default();
         while !report.is_truncated() {
             let after = report.concerns.last().map(|(key, _)| key.clone());
-            let step =
-                app.naming.step(move |naming, _| naming.service_concerns(after.as_ref(), SERVICES_PER_STEP));
+            let step = app
+                .naming
+                .step(move |naming, _| naming.view().service_concerns(after.as_ref(), SERVICES_PER_STEP));
             let page = step.await.ok()?;
             let is_last = page.len() < SERVICES_PER_STEP;
             report.concerns.extend(page);
@@ -42,7 +43,7 @@ impl LocalReport {
         affected.dedup();
         affected.truncate(MAX_SERVICES);
         let pages =
-            app.naming.in_steps(affected, muster_core::naming::Naming::take_applications).await.ok()?;
+            app.naming.in_steps(affected, |naming, rest| naming.view().take_applications(rest)).await.ok()?;
         report.consumers.extend(pages.into_iter().flatten());
         Some(report)
     }

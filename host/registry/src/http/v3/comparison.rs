@@ -112,7 +112,7 @@ pub(super) async fn run(
             let key = key.clone();
             let rules = rules.clone();
             let scope = scope.clone();
-            move |naming, _| naming.binding_coverage(&key, &rules, &scope)
+            move |naming, _| naming.view().binding_coverage(&key, &rules, &scope)
         });
         let mut coverage = coverage.await?;
         // A step that runs inline never yields.

@@ -15,7 +15,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
 
 async fn list(call: &Call<'_>, request: ListRegistrations) -> Result<RegistrationList, ApiError> {
     let after = request.run.and_then(|run| run.parse::<u64>().ok()).zip(request.revision);
-    let found = call.app.naming.step(move |naming, now| naming.registrations(now, after)).await?;
+    let found = call.app.naming.step(move |naming, now| naming.view().registrations(now, after)).await?;
     let found =
         found.ok_or_else(|| ApiError::unavailable(&"this member is starting, or cut off from the others"))?;
     Ok(RegistrationList {

@@ -88,7 +88,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
     let mut registered = HashMap::new();
     if request.registered {
         let key = key.clone();
-        let publishers = call.app.naming.step(move |naming, _| naming.publishers(&key)).await?;
+        let publishers = call.app.naming.step(move |naming, _| naming.view().publishers(&key)).await?;
         let persistent = publishers.into_iter().map(|one| one.instance).filter(|one| !one.ephemeral);
         registered = persistent.map(|instance| (instance.address(), instance)).collect();
     }

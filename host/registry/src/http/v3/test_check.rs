@@ -100,7 +100,7 @@ async fn run(
     }
     let key = key.clone();
     let instance = instance.clone();
-    let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
+    let probe = call.app.naming.step(move |naming, _| naming.view().unsaved_probe(&key, &instance, settings));
     let (target, checker, timeout) = probe.await?;
     let port = target.port;
     let report = call.app.prober.run(Arc::new(target), checker, timeout).await;
@@ -124,7 +124,7 @@ async fn simulate_faults(
     instance: Instance,
     settings: ClusterSettings,
 ) -> Result<Option<Vec<CheckFaultResult>>, ApiError> {
-    let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
+    let probe = call.app.naming.step(move |naming, _| naming.view().unsaved_probe(&key, &instance, settings));
     let (target, checker, timeout) = probe.await?;
     let timeout = Duration::from_millis(timeout.0);
     let (context, permit) = call.app.prober.reserve().ok_or_else(busy)?;

@@ -95,7 +95,12 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let app = call.app;
     let NamingApi { status, naming, members, pushes, grpc, plugins, clock, .. } = &*app.registry;
     let naming_counters = naming.step(|naming, now| {
-        (naming.counters(), naming.distro_counters(), naming.fact_samples(), naming.source_silence(now))
+        (
+            naming.view().counters(),
+            naming.distro_counters(),
+            naming.view().fact_samples(),
+            naming.source_silence(now),
+        )
     });
     let published = naming.published().clone();
     let measured = async {

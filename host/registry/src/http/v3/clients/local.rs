@@ -116,7 +116,7 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
     let connections = app.grpc.clients_newest_first().into_iter();
     let connections =
         connections.map(|one| (ClientId::Connection(one.id.clone()), connection_summary(app, &one)));
-    let addresses = app.naming.step(|naming, _| naming.own_clients()).await.ok()?.into_iter();
+    let addresses = app.naming.step(|naming, _| naming.view().own_clients()).await.ok()?.into_iter();
     let addresses =
         addresses.filter(|(id, _)| matches!(id, ClientId::Address { .. })).map(|(id, last_seen)| {
             let summary = address_summary(app, &id, last_seen);
@@ -127,8 +127,11 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
         .filter(|(_, client)| matches(&client.client_id) || matches(&client.ip) || matches(&client.app))
         .collect();
     let ids = found.iter().map(|(id, _)| id.clone()).collect();
-    let usages =
-        app.naming.in_steps(ids, move |naming, ids| naming.take_usages(ids, &is_visible)).await.ok()?;
+    let usages = app
+        .naming
+        .in_steps(ids, move |naming, ids| naming.view().take_usages(ids, &is_visible))
+        .await
+        .ok()?;
     let by_id: HashMap<_, _> = usages.iter().flatten().map(|usage| (&usage.id, usage)).collect();
     let listed = found.into_iter().filter_map(|(id, summary)| match by_id.get(&id) {
         Some(usage) => Some(with_usage(summary, usage)),
@@ -167,12 +170,14 @@ pub(crate) async fn respond_detail(app: Arc<NamingApi>, id: ClientId) -> Option<
 pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<ClientRecord>> {
     let key = id.clone();
     let state = app.naming.step(move |naming, _| {
-        let instances = naming.is_responsible_for(&key).then(|| naming.published_by(&key)).flatten();
-        (naming.last_seen(&key), instances.unwrap_or_default())
+        let instances =
+            naming.view().is_responsible_for(&key).then(|| naming.view().published_by(&key)).flatten();
+        (naming.view().last_seen(&key), instances.unwrap_or_default())
     });
     let (last_seen, instances) = state.await.ok()?;
     let key = id.clone();
-    let subscriptions = push_state::of(app, move |naming| naming.subscribed_by(&key).unwrap_or_default());
+    let subscriptions =
+        push_state::of(app, move |naming| naming.view().subscribed_by(&key).unwrap_or_default());
     let subscriptions = subscriptions.await.ok()?;
     let (client, labels) = match (&id, last_seen) {
         (ClientId::Connection(id), _) => {

@@ -152,7 +152,7 @@ async fn explain_instance(
 ) -> Result<(HealthExplanation, InstanceExplanation), ApiError> {
     let ExplainInstanceQuery { service, ip, port, refresh } = query.clone();
     let step = app.naming.step(move |naming, now| {
-        let found = naming.explain(now, &service, &ip, port)?;
+        let found = naming.view().explain(now, &service, &ip, port)?;
         if refresh {
             naming.refresh_verdict(now, &found);
         }
