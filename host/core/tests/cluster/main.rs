@@ -19,6 +19,7 @@ mod minimums;
 mod pair;
 mod primaries;
 mod recovery;
+mod relays;
 mod replay;
 mod replication;
 mod scripted;

@@ -33,8 +33,8 @@ impl Naming {
             && known.version >= version
         {
             let is_sender_behind = known.version > version;
-            if is_sender_behind && let Some(outbox) = distro.outboxes.get_mut(&from) {
-                outbox.add(key);
+            if is_sender_behind {
+                distro.repair(from, key);
             }
             return;
         }

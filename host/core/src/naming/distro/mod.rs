@@ -11,6 +11,7 @@ mod load;
 mod merge;
 mod ownership;
 mod reload;
+mod repairs;
 mod scan;
 mod verify;
 
@@ -49,6 +50,8 @@ pub(super) struct Distro {
     clock_offset: i64,
     ledger: VersionLedger,
     outboxes: BTreeMap<NodeId, Outbox>,
+    /// The publications that this step has found other members to lack.
+    repairs: Vec<(NodeId, PublicationKey)>,
     /// Arrival times of heartbeats from clients that other members own.
     pending_renewals: BTreeMap<PublicationKey, Millis>,
     renew_at: Option<Millis>,
@@ -130,6 +133,7 @@ impl Distro {
             clock_offset: 0,
             ledger: VersionLedger::new(isolation_grace + CLIENT_EXPIRY),
             outboxes: BTreeMap::new(),
+            repairs: Vec::new(),
             pending_renewals: BTreeMap::new(),
             renew_at: None,
             inquiries: Vec::new(),
@@ -302,8 +306,8 @@ impl Naming {
     }
 
     fn handle_want(&mut self, from: NodeId, keys: Vec<PublicationKey>) {
-        if let Some(outbox) = self.distro.as_mut().and_then(|distro| distro.outboxes.get_mut(&from)) {
-            keys.into_iter().for_each(|key| outbox.add(key));
+        if let Some(distro) = &mut self.distro {
+            keys.into_iter().for_each(|key| distro.repair(from, key));
         }
     }
 
@@ -400,6 +404,7 @@ impl Naming {
 
     /// Sends queued records to every member without a sync in flight.
     pub(super) fn sync(&mut self, now: Millis) {
+        self.queue_repairs();
         let Some(distro) = &mut self.distro else { return };
         let mut outboxes = std::mem::take(&mut distro.outboxes);
         for (peer, outbox) in &mut outboxes {

@@ -150,8 +150,10 @@ impl Naming {
                 }
             }
             ScanJob::SendMissing { peer, known, .. } => {
-                let Some(outbox) = distro.outboxes.get_mut(peer) else { return ControlFlow::Break(()) };
-                keys().filter(|key| !known.contains(*key)).for_each(|key| outbox.add(key.clone()));
+                if !distro.outboxes.contains_key(peer) {
+                    return ControlFlow::Break(());
+                }
+                keys().filter(|key| !known.contains(*key)).for_each(|key| distro.repair(*peer, key.clone()));
             }
             ScanJob::Close { until, .. } => {
                 distro.closed.extend(keys().map(|key| (key.clone(), *until)));

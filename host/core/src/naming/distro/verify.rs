@@ -106,11 +106,13 @@ impl Naming {
         known: Vec<(PublicationKey, Version)>,
     ) {
         let Some(distro) = &mut self.distro else { return };
-        let Some(outbox) = distro.outboxes.get_mut(&from) else { return };
+        if !distro.outboxes.contains_key(&from) {
+            return;
+        }
         let mut want = Vec::new();
         for (key, version) in &known {
             match distro.ledger.get(key) {
-                Some(ours) if ours.version > *version => outbox.add(key.clone()),
+                Some(ours) if ours.version > *version => distro.repair(from, key.clone()),
                 Some(ours) if ours.version == *version => {}
                 _ => want.push(key.clone()),
             }
