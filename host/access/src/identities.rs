@@ -125,8 +125,14 @@ impl AccessControl {
             });
         }
         let aliases = self.aliases(person);
-        let mut identity =
-            Identity { account: account.clone(), id: Some(id.clone()), aliases, groups: rows, verified };
+        let mut identity = Identity {
+            account: account.clone(),
+            id: Some(id.clone()),
+            aliases,
+            groups: rows,
+            verified,
+            has_refresh_token: false,
+        };
         let fits = |identity: &Identity| {
             serde_json::to_vec(identity).is_ok_and(|json| json.len() <= MAX_IDENTITY_BYTES)
         };
@@ -141,6 +147,9 @@ impl AccessControl {
 
     /// Returns the current account of an earlier login, or `None` if that has ended or has no role any more.
     pub(crate) fn account_of(&self, identity: &Arc<Identity>) -> Option<Arc<Account>> {
+        if self.has_lost_refresh_token(identity) {
+            return None;
+        }
         // Read before the lookup, so that a concurrent change invalidates the cached result.
         let cache = &self.0.identities.0;
         let changes = self.0.accounts.change_count();

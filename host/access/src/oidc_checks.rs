@@ -16,7 +16,7 @@ use futures_util::StreamExt;
 use muster_base::secret::Secret;
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
-use muster_core::access::{Dismissal, RefreshGrant};
+use muster_core::access::{Dismissal, Identity, RefreshGrant};
 use muster_raft::RaftRole;
 use parking_lot::Mutex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -68,6 +68,15 @@ impl AccessControl {
             ..RefreshGrant::default()
         };
         self.add_grant(grant, token, at);
+    }
+
+    /// Returns whether a login must be checked, but cannot be. A member without a leader cannot tell, because
+    /// another member may be waiting to store the token.
+    pub(crate) fn has_lost_refresh_token(&self, identity: &Identity) -> bool {
+        let Some(id) = identity.id.as_deref().filter(|_| identity.has_refresh_token) else { return false };
+        let is_lost =
+            self.0.accounts.refresh_grants.lock().is_lost(id, identity.verified, self.0.clock.date());
+        is_lost && self.0.store.status().leader.is_some()
     }
 
     fn add_grant(&self, grant: RefreshGrant, token: &RefreshToken, renewed: Millis) {

@@ -449,3 +449,21 @@ fn an_account_that_was_removed_after_a_lost_response_loses_its_login() {
     site.node.start_again();
     eventually(DEADLINE, || ensure(site.user(&login).is_null(), || site.node.log()));
 }
+
+#[test]
+fn a_login_whose_refresh_token_was_lost_ends() {
+    let clock = FakeClock::new();
+    let mut site = Site::on(clock.apply(Config::new()), "");
+    site.node.stop();
+    let earlier = site.node.copy_data();
+    site.node.start_again();
+    let lost = site.log_in(dana());
+    site.node.kill();
+    site.node.restore_data(earlier.path());
+    site.node.start_again();
+    let kept = site.log_in(Identity::new("lee", &["dev"]));
+    assert_eq!(site.user(&lost), "oidc:dana");
+    clock.set_offset(400);
+    eventually(DEADLINE, || ensure(site.user(&lost).is_null(), || site.node.log()));
+    assert_eq!(site.user(&kept), "oidc:lee");
+}

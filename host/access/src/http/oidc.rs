@@ -181,8 +181,11 @@ async fn log_in(call: &Call<'_>, oidc: &OidcClient, pending: PendingLogin) -> Re
     };
     let date = call.app.0.clock.date();
     let (person, refresh_token) = oidc.gate.call(oidc.redeem(&code.0, &pending.secrets, date)).await?;
-    let subject = call.app.log_in(&person, date, call.client_ip())?;
-    if let Some(token) = &refresh_token {
+    let mut subject = call.app.log_in(&person, date, call.client_ip())?;
+    if let (Some(token), Subject::External(identity, _)) = (&refresh_token, &mut subject) {
+        Arc::make_mut(identity).has_refresh_token = true;
+        // The token is encrypted under a key that is derived from this one.
+        call.app.signing_key().await?;
         call.app.keep_refresh_token(&person, token, date);
     }
     request_trace::record_user(Some(&person.account));

@@ -109,6 +109,9 @@ pub struct Identity {
     pub groups: Vec<String>,
     /// When the provider was asked, since the Unix epoch.
     pub verified: Millis,
+    /// Whether the provider issued a refresh token with this login, so that the login must be checked.
+    #[serde(default, rename = "rt", skip_serializing_if = "std::ops::Not::not")]
+    pub has_refresh_token: bool,
 }
 
 #[cfg(test)]

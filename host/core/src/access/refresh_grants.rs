@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const CHECK_INTERVAL: Millis = Millis::from_secs(240);
 /// Time until a failed check is repeated, and the shortest time between two checks.
 const RETRY_INTERVAL: Millis = Millis::from_secs(30);
+/// Time that the member which has handled a login gets to store its grant.
+const STORAGE_GRACE: Millis = Millis::from_secs(300);
 /// Maximum number of people whose grants wait to be stored.
 const MAX_UNSAVED: usize = 10_000;
 
@@ -101,6 +103,15 @@ impl RefreshGrants {
         !later.any(|other| other.id == grant.id && other > grant)
     }
 
+    /// Returns whether the refresh token of the login of `id` at the date `at` is lost, so that the login
+    /// cannot be checked. That happens if the login is later than a restored backup, or if its member had no
+    /// quorum and has restarted. The grant of a later login serves as well.
+    pub fn is_lost(&self, id: &str, at: Millis, date: Millis) -> bool {
+        let first = RefreshGrant { id: id.to_owned(), at, ..RefreshGrant::default() };
+        let mut known = self.stored.range(first..).take(1).chain(self.unsaved.get(id));
+        date >= at + STORAGE_GRACE && !known.any(|grant| grant.id == id && grant.at >= at)
+    }
+
     /// Returns the current grants that are due, and postpones them in case their check fails.
     pub fn take_due(&mut self, date: Millis) -> Vec<RefreshGrant> {
         self.postponed.retain(|_, until| date < *until);
@@ -135,6 +146,18 @@ mod tests {
         assert_eq!(Vec::from_iter(grants.obsolete(&grant(100, 100), Millis(0))), [&grant(0, 101)]);
         let mut is_due = |seconds| grants.take_due(Millis::from_secs(seconds)) == [grant(100, 100)];
         assert_eq!([339, 340, 369, 370, 18_000].map(&mut is_due), [false, true, false, true, false]);
+    }
+
+    #[test]
+    fn a_login_needs_its_own_grant_or_a_later_one_after_five_minutes() {
+        let mut grants = RefreshGrants::default();
+        grants.follow_row(grant(100, 100), true);
+        let is_lost = |id, at, date| grants.is_lost(id, Millis::from_secs(at), Millis::from_secs(date));
+        assert!(!is_lost("dana", 100, 1_000), "its own grant");
+        assert!(!is_lost("dana", 50, 1_000), "the grant of a later login");
+        assert!(!is_lost("dana", 200, 499), "its member may still store the grant");
+        assert!(is_lost("dana", 200, 500), "only the grant of an earlier login");
+        assert!(is_lost("anna", 100, 1_000), "only the grant of another person");
     }
 
     #[test]

@@ -13,6 +13,7 @@ fn token(second: u64, groups: &str) -> Identity {
         aliases: Vec::new(),
         groups: names(groups),
         verified: Millis::from_secs(second),
+        has_refresh_token: false,
     }
 }
 
