@@ -85,7 +85,7 @@ pub(super) async fn start(
     let active_lookup = ActiveLookup::new(parts.rollouts.trials().clone());
     let rollout_context = rollout_context(context, &parts, active_lookup.clone(), configs);
     let files = installed.files();
-    start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs).await?;
+    Box::pin(start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs)).await?;
 
     let RegistryParts { plugins, rollouts, members, .. } = &parts;
     let start_lookup = |granted| {
