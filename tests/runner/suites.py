@@ -303,8 +303,7 @@ OTHERS = [
         "failovers of MariaDB, MySQL, PostgreSQL and Redis, judged by real clients",
         cores=OWN_CORES,
         markdown=SERVER_MARKDOWN,
-        # Only `slow-servers` installs MySQL.
-        tools=("mariadb", "postgresql", "redis", "states", "slow-servers", "python-3", "java-2", "dns", "prometheus"),
+        tools=("mariadb", "postgresql", "redis", "states", "mysql", "python-3", "java-2", "dns", "prometheus"),
         tests=("primary::*", "servers::failover::*", *GATED_STATES),
         excluded_tests=QUICK_PRIMARY,
     ),
