@@ -4,6 +4,9 @@
 //! *published* facts, which are those that the service asks for with `--facts`. For example, "passed, PONG"
 //! and "passed, ok" for 10.0.0.5:6379 agree, but `role=primary` and `role=replica` differ.
 //!
+//! The value of a numeric fact is not compared, only its presence, because numbers change between two calls
+//! by themselves. For example, `lag-seconds=3` and `lag-seconds=4` agree.
+//!
 //! Change this file to compare more or less of a verdict. `call.rs` defines [`CallEffect`], `evidence.rs`
 //! weighs a difference, and `difference.rs` words a difference for the operator.
 

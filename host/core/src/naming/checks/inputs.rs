@@ -13,7 +13,8 @@ use crate::naming::ring::Ring;
 pub(in crate::naming) struct Member {
     /// The members that divide the targets among themselves.
     pub ring: Ring,
-    /// Whether this member receives durable writes. Only a fresh member proposes results.
+    /// Whether this member keeps up with Raft's writes (is *fresh*). Only a fresh member proposes results,
+    /// because any other member compares its verdicts with a state that may be outdated.
     pub freshness: Freshness,
 }
 

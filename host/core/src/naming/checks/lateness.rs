@@ -10,7 +10,9 @@ const MIN_DELAY: Millis = Millis::from_secs(2);
 /// Time without such a delay after which the report ends.
 const REPORT_DURATION: Millis = Millis::from_secs(15);
 
-/// The latest delay that is reported, and when it occurred.
+/// The latest delay of at least `MIN_DELAY`, while that delay is reported.
+///
+/// The pair is `(delay, at)`: a duration, by which the start was late, and the instant of that start.
 #[derive(Debug, Default)]
 pub(in crate::naming) struct Lateness(Option<(Millis, Millis)>);
 

@@ -34,7 +34,8 @@ pub(in crate::naming) struct Output {
     pub pending: PendingVerdicts,
     /// Findings about ephemeral instances. Distro delivers them to the member that holds the registration.
     pub updates: Vec<CheckUpdate>,
-    /// Services whose list must be built again, because this member's corrections of it have changed.
+    /// Services whose list must be built again, because something that only this member applies to the list
+    /// has changed, such as a mask on facts or a verdict reached while disconnected.
     pub changed_lists: Vec<ServiceKey>,
     /// Publications whose check may have changed.
     pub reselected: Vec<(ClientId, ServiceKey)>,

@@ -2,6 +2,10 @@
 //!
 //! This is the input of a fallback to other sites, so only services that other sites also have are tracked.
 //!
+//! A *newcomer* is a checked instance whose address was not listed when it registered, until its first pass.
+//! An instance is *down* if it is broken (see below), if its check rejects it as a replica, or if it is
+//! reported as unhealthy by its client, by an operator or for missing heartbeats.
+//!
 //! - The *own* instances are those of this site. An own instance is *working* if it is enabled, has a weight,
 //!   and is neither down nor a newcomer that has yet to pass.
 //! - A *failure* is a time in which no own instance works, or the share of healthy instances is at or below
@@ -58,7 +62,8 @@ pub(in crate::naming) fn is_at_threshold(healthy: usize, total: usize, threshold
 fn failed_revisions(instance: &Listed) -> impl Iterator<Item = &str> {
     let check = &instance.check;
     // Only a check that hides failing instances records its revision with a failure, and a binding with
-    // `--allow-empty` records a stamp instead. In the other cases, the current revision is assumed.
+    // `--allow-empty` records the text `allow-empty` in place of the revision. Without a recorded revision,
+    // the current revision is assumed.
     let has_revisions = check.failed.newest().is_some_and(|newest| newest != ALLOW_EMPTY_STAMP);
     check.failed.iter().chain(check.revision().filter(|_| !has_revisions))
 }
@@ -80,9 +85,12 @@ fn doubts_check(instance: &Listed) -> bool {
 pub(super) struct Tally {
     /// The instances that are enabled and have a weight above 0.
     pub in_service: usize,
-    /// The instances in service that are neither down nor new. They keep their callers at this site.
+    /// The instances in service that are neither down nor newcomers that have yet to pass. They keep their
+    /// callers at this site.
     pub working: usize,
-    /// The instances that count for the protection threshold: they are enabled, and await no admission.
+    /// The instances that count for the protection threshold: the enabled instances, except those that must
+    /// first pass their check to get calls, such as a newcomer under `--readiness` or a server that may be a
+    /// replica.
     admitted: usize,
     /// The admitted instances that are not down.
     healthy: usize,
@@ -304,7 +312,8 @@ impl CapacityTracker {
         let fails = |one: &Listed| one.health() == Health::Failing || own.is_some_and(|own| own.fails(one));
         let failing: Vec<_> = instances.iter().filter(|one| fails(one)).collect();
         let margins = LazyCell::new(|| margins(instances, &failing));
-        // An instance that doubts its check is still broken if enough other instances have passed that check.
+        // An instance that doubts its check is still broken if at least as many instances have passed that
+        // check as doubt it. So a tie counts as outvoted; `margins` says why.
         let is_outvoted = |one: &Listed| ballot(one).and_then(|key| margins.get(&key).copied()) >= Some(0);
         let broken = failing.iter().filter_map(|one| {
             let id = one.metadata_id();

@@ -1,9 +1,9 @@
 //! Decides when a query gets the instances of other sites instead of this site's instances, and from which
 //! sites.
 //!
-//! A *site* is another, independent cluster, and a *copy* is one of its instances as this cluster knows it.
-//! The *own* instances are those of this site. A query *falls back* when it gets copies. That happens in two
-//! cases:
+//! A *site* is another, independent cluster. A *listing* is a site's answer when this cluster reads its
+//! instances, and a *copy* is one of those instances as this cluster knows it. The *own* instances are those
+//! of this site. A query *falls back* when it gets copies. That happens in two cases:
 //!
 //! - An *evacuation*, which is an operator's rule, moves the service's calls to the other sites.
 //! - The own instances in the requested service clusters have failed: none works, or they are at the
@@ -74,7 +74,8 @@ struct Drawbacks {
     /// copies either. For example, if the own instances fail at 10:00:05, a listing from 10:00:04 moves no
     /// caller.
     is_unconfirmed: bool,
-    /// The site is not current: it has not been read for 10 s.
+    /// The site is late, silent, or refuses this cluster's key: its last listing is at least 10 s old, or
+    /// from before this member's start.
     is_late: bool,
     /// The site has evacuated the service itself.
     is_evacuated: bool,
@@ -175,9 +176,9 @@ impl ServiceSnapshot {
         }
         let ClusterCapacity { tally, failure } = fallback.capacity.of(&clusters);
         let failure = failure?;
-        // In an evacuation, maintenance explains the failures better than a broken network between the sites
-        // does. So working copies of any age serve, and callers do not return to instances that the
-        // maintenance has broken.
+        // The failure is *expected* if the service is evacuated and no own instance works. Maintenance then
+        // explains the failure better than a broken network between the sites does. So working copies of any
+        // age serve, and callers do not return to instances that the maintenance has broken.
         let is_expected = self.is_evacuated() && tally.working == 0;
         // Finds the best usable copies that are at least as many as the `working` own instances. Without an
         // own instance in service, any copy is better than an empty list.

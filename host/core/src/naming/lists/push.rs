@@ -173,10 +173,14 @@ impl PushScheduler {
         self.changes.merge(now, self.due(now, service, ListChange::Loss), service).all = true;
     }
 
-    /// Schedules a push to all subscribers after the push delay, even if the service is not throttled.
+    /// Schedules a push to all subscribers, and delays it even if the service is not throttled.
     ///
     /// This is for a list that has become empty. A client that registers again first deregisters, and if it
-    /// is back within the delay, subscribers never see the empty list.
+    /// is back before the push, subscribers never see the empty list.
+    ///
+    /// The push delay counts from the earliest pending change, so the client may have less than the whole
+    /// delay. For example, with a delay of 500 ms and a change pending since 1.0 s, a list that becomes empty
+    /// at 1.4 s can be pushed at 1.5 s. A later change can also bring the push forward.
     pub(in crate::naming) fn schedule_all_delayed(&mut self, now: Millis, service: &ServiceKey) {
         self.changes.merge(now, now + self.delay, service).all = true;
         let Some(push) = self.changes.pending.get_mut(service) else { return };

@@ -11,6 +11,14 @@
 //! member still holds the connection, and removes the suspect after three unanswered inquiries. If that was
 //! wrong, the member that holds the connection overrides the removal.
 //!
+//! A publication becomes a suspect for one of three reasons: a live client has registered the same instances,
+//! another client has deregistered the address, or the member that held the connection has been absent too
+//! long (`Suspicion::Expired`).
+//!
+//! A deregistration needs no inquiries for an *orphan*: the publication of a connection whose member is down,
+//! is shutting down or has restarted. An orphan is removed at once, so that the client reads its own write.
+//! On a standalone node, the same holds for every ended connection.
+//!
 //! # Settling
 //!
 //! A new registration is listed at once, but is final only after [`SETTLING_TIME`]. If its connection ends
@@ -102,8 +110,10 @@ pub(in crate::naming) enum Suspicion {
     Expired,
     /// Another client has deregistered the address.
     ///
-    /// The number is the highest precedence of the service's publications at that time. A publication above
-    /// it has arrived since, and must not get the overrides of the deregistered instance.
+    /// The number is the highest *precedence* of the service's publications at that time. Precedence ranks
+    /// the publications of one instance: a later registration ranks higher, and the highest is listed. A
+    /// publication above the number has arrived since, and must not get the overrides of the deregistered
+    /// instance.
     Deregistered(u64),
 }
 

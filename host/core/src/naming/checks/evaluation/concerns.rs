@@ -1,7 +1,7 @@
 //! Describes the *concerns* of the targets that this member probes: a lack of verdicts, or a warning.
 //!
-//! The health of such an instance shows nothing, so the overview and the list of services ask each member for
-//! these. `unchecked` and `warnings` decide when a concern begins and ends.
+//! A concern does not change the instance's health, so the overview and the list of services ask each member
+//! for its concerns. `unchecked` and `warnings` decide when a concern begins and ends.
 
 use super::{TargetsByService, VerdictEvaluator};
 use crate::base::ids::ServiceKey;
@@ -59,7 +59,8 @@ impl VerdictEvaluator {
         let (since, (code, message)) = if kind == ConcernKind::Unchecked {
             state.gap.as_ref().map(|gap| (gap.since, gap.cause()))?
         } else {
-            // A warning outlasts the next few verdicts.
+            // A warning lasts for a few verdicts after the last verdict that had it, so its code comes from
+            // the history. The history keeps no messages.
             let (at, last) = state.last.as_ref()?;
             let message = if last.outcome == Outcome::Warning { last.message.as_str() } else { "" };
             let streak = state.history.newest_first().find(|one| one.outcome == Outcome::Warning);

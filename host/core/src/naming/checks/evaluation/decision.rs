@@ -1,8 +1,11 @@
 //! Decides whether a weighed verdict changes the health of its instance, and carries the decision out.
 //!
-//! For example, with `fall = 3`, the first two failures of 10.0.0.2:8080 keep it healthy. The third has the
-//! other members confirm it (see `opinions`). A standalone node has no other members, and proposes the change
-//! at once. The counting itself is in `VerdictCounts` and `FlapDamping`.
+//! For example, with `fall = 3`, the first two failures of 10.0.0.2:8080 keep the instance healthy. After the
+//! third, this member asks other members to probe it too (see `opinions`). A standalone node has no other
+//! members, and proposes the change at once. The counting itself is in `VerdictCounts` and `FlapDamping`.
+//!
+//! Only a *fresh* member, which keeps up with Raft's writes, proposes a change. Any other member defers the
+//! change (see `deferred`), because the health that it compares with may be outdated.
 
 use super::VerdictEvaluator;
 use super::findings::report_pass;
@@ -22,9 +25,11 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HealthDecision {
     Keep,
-    /// An unhealthy instance has failed again, which may lie in this member's network.
+    /// An unhealthy or starting instance has failed again. Other members are asked to probe it, at a limited
+    /// rate (see `review_failure`), because a fault in this member's network would hide its passes.
     Review,
-    /// The instance becomes unhealthy, if the other members agree.
+    /// Other members are asked for second opinions, and the instance becomes unhealthy if they agree. With no
+    /// member to ask, the instance becomes unhealthy at once.
     Confirm,
     /// The instance gets this health.
     Change(bool),
@@ -49,13 +54,19 @@ impl VerdictEvaluator {
         weighed: WeighedVerdict,
         pending: &PendingVerdicts,
     ) -> Decided {
+        // Successive probes mostly give equal verdicts, so their targets share one allocation.
         if *self.common_verdict != verdict {
             self.common_verdict = Arc::new(verdict);
         }
         let verdict = self.common_verdict.clone();
         let weight = weighed.weight;
+        // A second primary needs no second opinions. Its failure comes from the record of the primary, not
+        // from the network, and another member's plugin would pass the writable server.
         let is_certain = weight == Weight::Certain || roles::is_second_primary(&verdict);
-        // A starting instance is treated like an instance that has failed before, so it stays pending.
+        // `Weight::Expected` marks the failure of a starting instance, which is still booting. That failure
+        // is counted as if the instance were unhealthy already, so it causes no transition, and the instance
+        // keeps waiting for its first pass. `expected_health` is unrelated to that weight: it is the health
+        // once the pending writes are committed.
         let counts_as_healthy = self.expected_health(probed, pending) && weight != Weight::Expected;
         let is_fresh = probed.member.freshness.is_fresh();
         let decision = match self.count(now, probed, &verdict, weight, counts_as_healthy) {
@@ -137,15 +148,19 @@ impl VerdictEvaluator {
         new_health.unwrap_or_else(|| self.expected_health(probed, &output.pending))
     }
 
-    /// Has a target probed again once this member is fresh, if its probe may have left results to propose.
+    /// Remembers the target for a new probe once this member is fresh, if the member is not fresh now and any
+    /// result is pending. `defer_pending` drops those results, and this probe may have caused some.
     pub(crate) fn defer_unless_fresh(&mut self, probed: Probed<'_>, pending: &PendingVerdicts) {
         if !probed.member.freshness.is_fresh() && !pending.is_empty() {
             self.deferred.add(probed.id);
         }
     }
 
-    /// Returns whether a verdict that contradicts the instance's health should be confirmed after a second.
-    /// With the default interval of `--readiness`, three failures would otherwise take 15 s.
+    /// Returns whether this member should repeat its own probe after a second, because the latest verdicts
+    /// contradict the instance's health but are too few to change it. No second opinions are involved.
+    ///
+    /// This applies only under `--readiness` with the default interval, where three failures would otherwise
+    /// take 15 s.
     pub(crate) fn needs_quick_confirmation(&self, probed: Probed<'_>, decided: &Decided) -> bool {
         let check = probed.check;
         (decided.weighed.has_passed || decided.verdict.outcome.is_failure())
@@ -154,7 +169,8 @@ impl VerdictEvaluator {
             && check_timing::interval(&check.selected.settings.metadata).is_none()
     }
 
-    /// Proposes and logs the change of health that `verdict` has caused. Returns the health, if it did.
+    /// Proposes and logs the change of health that `verdict` has caused. Returns the new health, or `None` if
+    /// the proposal will not take effect (see `propose_health`).
     fn change_health(
         &self,
         probed: Probed<'_>,

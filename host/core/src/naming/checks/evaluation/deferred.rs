@@ -1,4 +1,5 @@
-//! The results that a member could not propose, because it was not fresh.
+//! The results that a member could not propose, because it was not *fresh*: it may have missed Raft's writes,
+//! as during an election.
 //!
 //! They are never proposed later, since the cluster may know better by then. Instead, their targets are
 //! probed again as soon as the member is fresh. For example, 10.0.0.2 fails for the third time during an
@@ -15,7 +16,8 @@ pub(super) struct DeferredResults {
     targets: BTreeSet<TargetId>,
     /// The health that targets have reached by their thresholds.
     transitions: BTreeMap<TargetId, bool>,
-    /// Since when there have been such transitions, unless the member's own lists have them.
+    /// Since when `transitions` has had entries, for reports of a backlog. `None` on a disconnected member,
+    /// which applies its verdicts to its own lists.
     pub waiting_since: Option<Millis>,
 }
 
@@ -29,7 +31,8 @@ impl DeferredResults {
         self.transitions.insert(id, healthy);
     }
 
-    /// Ends the transition of a target with its next conclusive verdict, and returns whether that agrees.
+    /// Removes the deferred transition of a target if `outcome` is conclusive. Returns whether `outcome`
+    /// agrees with that transition.
     pub(super) fn take_if_repeated(&mut self, id: TargetId, outcome: Outcome) -> bool {
         outcome != Outcome::Inconclusive && self.transitions.remove(&id) == Some(outcome.is_pass())
     }

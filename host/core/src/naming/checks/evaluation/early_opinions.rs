@@ -1,4 +1,5 @@
-//! Asks for second opinions while the deciding probe of a target is still waiting.
+//! Asks for second opinions while the *deciding* probe of a target is still waiting: the probe whose failure
+//! would reach `fall`.
 //!
 //! For example, 10.0.0.2 is silent, and the timeout is 3 s. If the other members were asked only after this
 //! member's timeout, the failure would be confirmed after 6 s. They are asked after a quarter of the timeout,

@@ -37,7 +37,8 @@ fn report(probed: Probed<'_>, finding: Finding, reason: Option<&str>, output: &m
     if subject.instance.ephemeral { output.updates.push(update) } else { output.pending.record(update) }
 }
 
-/// Reports a pass, unless the instance's record has it. A committed failure still wins over the pass.
+/// Reports a pass, unless the instance's check record already has a pass of this registration and check. The
+/// finding does not end a committed failure: only a change of health does.
 pub(super) fn report_pass(probed: Probed<'_>, has_role: bool, output: &mut Output) {
     if !probed.subject.instance.check.has_fresh_pass() {
         let revision = probed.check.coverage.revision.clone();
@@ -62,8 +63,9 @@ impl VerdictEvaluator {
 
     /// Reports a lasting lack of verdicts, so that a broken plugin holds no new instance back for ever.
     ///
-    /// A new instance that is known to fail stays held back. Probes that are merely late matter only for a
-    /// new instance, so that a busy member ends no pass.
+    /// A new instance that is known to fail stays held back. For an established instance, the gap must
+    /// include an inconclusive verdict: probes that are merely late must not invalidate the passes of all
+    /// instances of an overloaded member.
     pub(crate) fn report_gap(&self, now: Millis, probed: Probed<'_>, output: &mut Output) {
         let gap = self.targets.get(probed.id).and_then(|state| state.gap.as_ref());
         let Some(gap) = gap.filter(|gap| probed.is_probed_here && now.since(gap.since) >= NO_VERDICT_TIMEOUT)

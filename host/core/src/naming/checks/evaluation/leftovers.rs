@@ -21,7 +21,7 @@ use crate::naming::registry::ServiceView;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The services that may have such results.
+/// The services that may have *leftovers*: stored results of instances that no check covers.
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
     /// The services that are reviewed in the next step.
@@ -45,8 +45,9 @@ impl VerdictEvaluator {
         }
     }
 
-    /// Schedules a review with the next retries, because only an unchecked instance may be left
-    /// at this address.
+    /// Schedules a review for the next `retry_leftovers`, if the instance of a removed target has stored
+    /// results. Another client may still publish the address without a check, and no probe would clear the
+    /// results.
     pub(crate) fn review_after_removal(&mut self, subject: Subject<'_>) {
         if subject.overlay().is_some_and(has_results) {
             self.leftovers.waiting.insert(subject.service.key.clone());
@@ -81,7 +82,8 @@ fn publishers(service: ServiceView<'_>) -> BTreeMap<(&str, u16, &str), Vec<Publi
 }
 
 impl VerdictEvaluator {
-    /// Reviews the services again whose withdrawal may have been lost, or was up to another member.
+    /// Makes the services due again whose last review found leftovers, or had to wait. The withdrawal that
+    /// this member proposed may have been dropped, or the member that had to propose it may not have done so.
     pub(crate) fn retry_leftovers(&mut self) {
         self.leftovers.due.append(&mut self.leftovers.waiting);
     }
@@ -110,7 +112,8 @@ impl VerdictEvaluator {
     }
 }
 
-/// Proposes the withdrawals that are up to this member. Returns whether any member has to.
+/// Proposes to withdraw the leftovers of the instances that this member would probe. Returns whether the
+/// service has any leftover, whichever member must withdraw it.
 fn withdraw_uncovered(inputs: Inputs<'_>, service: ServiceView<'_>, pending: &mut PendingVerdicts) -> bool {
     let has_batch =
         service.entry.is_some_and(|entry| entry.publications.iter().any(|(_, one)| one.is_batch()));
@@ -119,7 +122,8 @@ fn withdraw_uncovered(inputs: Inputs<'_>, service: ServiceView<'_>, pending: &mu
     let mut coverage = BTreeMap::new();
     let mut has_any = false;
     let with_results = service.overlays.into_iter().flatten().filter(|(_, overlay)| has_results(overlay));
-    // An outage leaves many results in a service cluster whose check covers all instances.
+    // The last service cluster whose check covers all instances. An outage leaves many results there, which
+    // are skipped without a further lookup.
     let mut covered_cluster = None;
     for (id, _) in with_results {
         let cluster = id.rsplit(':').next();
@@ -154,7 +158,8 @@ fn withdraw_uncovered(inputs: Inputs<'_>, service: ServiceView<'_>, pending: &mu
         if inputs.member.ring.owns(client) {
             let subject = Subject { service, instance: &instance };
             pending.withdraw_warning(subject);
-            // That includes masked facts, which no timer of a target is left to remove.
+            // Read the overlay itself, so that masked facts go too: the instance has no target whose timer
+            // would remove them.
             if subject.overlay().is_some_and(|overlay| !overlay.facts.is_empty()) {
                 pending.propose_facts(subject, Metadata::new());
             }

@@ -135,7 +135,9 @@ impl VerdictEvaluator {
         }
     }
 
-    /// Drops what no longer applies when a probe starts with another check, or of another process.
+    /// Handles the start of a probe. A new check drops the plugin's saved state and the pending request for
+    /// second opinions. A new registration marks that request as superseded, because the responses may be
+    /// about the previous process at the address.
     pub(super) fn follow_start(&mut self, id: TargetId, start: ProbeStart) {
         let Some(state) = self.targets.get_mut(id) else { return };
         if let Some(request) = &mut state.opinion_request {
@@ -167,8 +169,11 @@ impl VerdictEvaluator {
         self.suppressed -= usize::from(was_suppressed);
     }
 
-    /// Returns the health that the next verdict is compared with. That includes a transition which is not
-    /// committed yet, so that a slow write is not repeated, and a recovery takes the transition back.
+    /// Returns the health that the next verdict is compared with: a disconnected member's own verdict, or
+    /// else a transition that is not committed yet, or else the committed health.
+    ///
+    /// For example, the failure of 10.0.0.2 waits for a slow disk. Further failures then propose nothing new,
+    /// and enough passes take the failure back.
     fn expected_health(&self, probed: Probed<'_>, pending: &PendingVerdicts) -> bool {
         let subject = probed.subject;
         let own = probed.member.freshness.is_disconnected().then(|| self.own.health_of(subject)).flatten();
@@ -195,8 +200,9 @@ impl VerdictEvaluator {
         self.deferred.take_targets()
     }
 
-    /// Drops the pending results of a member that is not fresh. They would be committed when the member
-    /// returns, however old they are by then. The next probe finds again what still holds.
+    /// Drops the pending results if this member is not fresh, which means that it may miss Raft's writes. The
+    /// results would otherwise be committed when the member returns, however old they are by then. The next
+    /// probe finds again what still holds.
     pub(super) fn defer_pending(&mut self, now: Millis, freshness: Freshness, pending: &mut PendingVerdicts) {
         let since = pending.waiting_since().unwrap_or(now);
         if !freshness.is_fresh() && !pending.is_empty() {

@@ -4,9 +4,9 @@
 //! 10.0.0.2 and pass, so the instance stays healthy. They also probe an unhealthy instance every 10 s, since
 //! A would miss its recovery for the same reason. The vote itself is `health::majority_health`.
 //!
-//! The targets that fail in one shared probe share a request. Another member may get further than this
-//! member, and read the details of the first target. That member is then asked about each of the other
-//! targets.
+//! The targets that fail in one shared probe share a request, which names only the first target. Another
+//! member's probe may get further than this member's, and read details of that target, such as its service
+//! name. The responses then do not hold for the other targets, so each gets a request of its own.
 
 use super::VerdictEvaluator;
 use super::findings::report_pass;
@@ -39,7 +39,7 @@ pub(super) struct OpinionQueue {
     new: Vec<QueuedRequest>,
     /// The requests of each result. Only the first of each list is sent.
     requests: FairQueue<Vec<QueuedRequest>>,
-    /// The rest of each list whose first request is in flight.
+    /// The requests that wait for the responses to the first request of their list, by that request's target.
     sharing: BTreeMap<TargetId, Vec<QueuedRequest>>,
     in_flight: usize,
     limits: ProbeLimits,
@@ -215,7 +215,8 @@ impl VerdictEvaluator {
         answered
     }
 
-    /// Counts the responses about a target. Returns `None` if no request was sent, or if it is still early.
+    /// Counts the responses about a target. Returns `None` if no request was sent, or if the request was
+    /// early and this member's own probe has not failed since (see `early_opinions`).
     pub(crate) fn count_opinions<'a>(
         &mut self,
         id: TargetId,
@@ -246,7 +247,8 @@ impl VerdictEvaluator {
         let service = subject.service.key;
         let address = subject.instance.address();
         let still_counts = probed.is_enabled && probed.is_probed_here && !probed.has_new_check();
-        // Opinions carry no role.
+        // Second opinions carry no role, so their pass must not admit a server of a service with a single
+        // primary.
         if still_counts
             && !request.is_superseded
             && majority == Some(true)

@@ -22,15 +22,16 @@ use crate::verdicts::plugin::{Outcome, Verdict};
 use crate::verdicts::roles;
 use std::collections::BTreeSet;
 
-/// The time after its return for which a member keeps a verdict that its probes repeat. The cluster commits
-/// the verdict meanwhile, or has overruled it.
+/// Time for which a member that is fresh again keeps its own verdicts, as long as its probes repeat them.
+/// Meanwhile the cluster commits each verdict, or overrules it.
 const HANDOVER_TIME: Millis = Millis::from_secs(10);
 
 /// What this member has found while it was disconnected.
 #[derive(Debug, Default)]
 pub(super) struct OwnResults {
     services: ServiceMap<OwnVerdicts>,
-    /// The targets whose health this member corrects. It probes them for as long, whichever member owns them.
+    /// The targets whose health this member corrects in its own lists. This member probes such a target until
+    /// the correction ends, even if another member owns the target.
     targets: BTreeSet<TargetId>,
     /// When the results are dropped, once the member is fresh again.
     ends_at: Option<Millis>,
@@ -153,7 +154,8 @@ impl VerdictEvaluator {
             verdicts.passing.remove(&instance)
         };
         let has_new_health = match health {
-            // Only a failure says how the instance fails.
+            // The instance is still unhealthy, but this verdict is no failure. Keep the stamp and `is_silent`
+            // of the last failure.
             Some(false) if previous == Some(false) && !verdict.outcome.is_failure() => false,
             Some(healthy) => {
                 let is_silent = decided.weighed.circumstances.is_silent;

@@ -1,5 +1,5 @@
-//! Finds the weight of a verdict: whether it counts towards `rise` or `fall`, needs no threshold, or is
-//! expected.
+//! Finds the weight of a verdict: whether it counts towards `rise` or `fall`, needs no threshold, or has no
+//! effect because the instance is still starting.
 //!
 //! This is the first stage, in two calls. Between them, the role tracker may correct the verdict of a
 //! database. `decision` then applies the thresholds.
@@ -21,8 +21,8 @@ pub struct ProbeReport {
     pub duration: Millis,
     /// The state for the next probe; `None` keeps the current one.
     pub state: Option<Vec<u8>>,
-    /// Whether it holds for every instance with this check, address and port: the plugin is pure, and has
-    /// used neither the target's details nor a state.
+    /// Whether the result holds for every instance with this check, address and port: the plugin is pure, and
+    /// has used neither the target's details nor a state.
     pub is_shareable: bool,
 }
 
@@ -33,8 +33,9 @@ pub(super) enum Weight {
     Expected,
     /// The verdict counts towards `rise` or `fall`.
     Counted,
-    /// The verdict needs no threshold. It is a new instance's first pass, ends an inherited pass, or repeats
-    /// a transition that this member could not propose.
+    /// The verdict needs no threshold. It is the first pass of a held-back instance, a failure of a new
+    /// registration that has only inherited the pass of its address, or a repeat of a transition that this
+    /// member could not propose.
     Sufficient,
     /// The verdict needs no second opinions either: the server reports a new role, which is not noise.
     Certain,

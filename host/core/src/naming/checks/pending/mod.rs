@@ -25,7 +25,7 @@ struct PendingHealth {
     healthy: bool,
     is_ephemeral: bool,
     reason: String,
-    /// The revision of the check, if this failure may hide the instance.
+    /// The check's revision (or `allow-empty`), if this failure may hide the instance.
     stamp: Option<String>,
     /// The target whose probes have found the transition, if this member made those probes.
     target: Option<TargetId>,
@@ -56,7 +56,7 @@ struct QueuedRow {
 #[derive(Debug, Default)]
 pub(in crate::naming) struct PendingVerdicts {
     rows: ServiceMap<BTreeMap<String, PendingRow>>,
-    /// The keys of `rows` by ticket, oldest first.
+    /// The keys of `rows`, oldest first. A *ticket* is the sequence number that a row gets when it is queued.
     queue: BTreeMap<u64, QueuedRow>,
     next_ticket: u64,
     /// The first ticket of the current step, whose rows have no time yet.
@@ -190,8 +190,9 @@ impl PendingVerdicts {
         row.role = Some(report);
     }
 
-    /// Offers the oldest rows to `add`, until that returns `None`. `add` says whether a row needs a write,
-    /// and so is in flight. The others are forgotten. Returns the number of rows in flight.
+    /// Offers the rows to `add`, oldest first, until `add` returns `None`. A row for which `add` returns
+    /// `Some(true)` needs a write, and is then in flight. A row with `Some(false)` equals the committed
+    /// state, and is forgotten. Returns the number of rows in flight.
     fn fill_batch(&mut self, mut add: impl FnMut(&ServiceKey, &str, &PendingRow) -> Option<bool>) -> usize {
         self.in_flight.clear();
         let mut obsolete = Vec::new();
@@ -207,7 +208,9 @@ impl PendingVerdicts {
         self.in_flight.len()
     }
 
-    /// Forgets the rows in flight if they are committed. Those with a later result queue again.
+    /// Ends the batch in flight. If the batch `is_committed`, its rows are forgotten, except that a row with
+    /// a later result goes to the end of the queue. Otherwise all rows keep their places, and are written
+    /// again.
     pub(super) fn finish_batch(&mut self, now: Millis, is_committed: bool) {
         for ticket in std::mem::take(&mut self.in_flight).into_iter().filter(|_| is_committed) {
             if let Some(changed) = self.remove_unchanged(ticket) {

@@ -18,7 +18,8 @@ use crate::primary::{PrimaryOp, PrimaryRecord, RoleReport, address_of};
 use crate::verdicts::check_state::{CheckUpdate, Revisions};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of services in a batch. Each takes a command, and clients' writes wait behind these.
+/// Maximum number of services in a batch. Each service takes a command, and clients' writes wait behind those
+/// commands.
 const MAX_BATCH_SERVICES: usize = 256;
 /// Maximum number of transitions in one command, and so in its audit entry.
 const MAX_COMMAND_TRANSITIONS: usize = 32;
@@ -151,7 +152,8 @@ impl Batch {
         for (service, facts) in self.facts {
             write(Command::SetFacts { service, facts }, Vec::new());
         }
-        // Facts precede the pass that lists a newcomer, and that precedes the health of a promoted server.
+        // Check records come after the facts, so that a newcomer has its facts when its first pass lists it.
+        // They come before the health, so that a promoted server has its pass when it becomes healthy.
         for part in self.updates.chunks(MAX_COMMAND_UPDATES) {
             write(Command::RecordChecks(part.to_vec()), Vec::new());
         }
@@ -167,7 +169,8 @@ impl Batch {
                 write(command, changes.into_iter().flatten().collect());
             }
         }
-        // Lists follow these at once, and their events need the reason that comes with the health.
+        // Reports of servers that do not pass come last. Lists follow such a report at once, and the event
+        // for that change needs the reason, which is written with the health.
         for (service, reports) in self.other_roles {
             write(primary(service, PrimaryOp::Report(reports)), Vec::new());
         }

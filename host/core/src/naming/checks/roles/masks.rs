@@ -37,7 +37,8 @@ impl RoleTracker {
         !freshness.is_fresh() || self.masks.contains_key(service)
     }
 
-    /// Ends the masks and, a little later, the doubts of a member that has become fresh again.
+    /// Handles this member's becoming fresh again. Ends the masks that missed writes have caused, and
+    /// schedules the end of the member's doubts about recorded primaries (see `surveys`).
     pub(crate) fn follow_return(&mut self, now: Millis, output: &mut Output) {
         self.surveys.end_doubts_soon(now);
         let masked = self.masks.iter().flat_map(|(service, masks)| {
@@ -99,7 +100,8 @@ impl RoleTracker {
         }
     }
 
-    /// Follows a commit that is about to replace the overlay `id` by `new`.
+    /// Ends the mask of a previous registration's facts, if the commit that is about to replace the overlay
+    /// `id` by `new` changes or removes those facts.
     pub(crate) fn follow_overlay(
         &mut self,
         service: ServiceView<'_>,
@@ -138,8 +140,9 @@ impl RoleTracker {
         }
     }
 
-    /// Compares the `facts` that follow from a verdict with the committed ones, and masks those if the change
-    /// is not committed in time. `healthy` includes a transition that is not committed yet.
+    /// Compares the `facts` that follow from a verdict with the committed facts, and masks the committed
+    /// facts if the change is not committed in time. `healthy` includes a transition that is not committed
+    /// yet.
     pub(super) fn await_commit(
         &mut self,
         now: Millis,
@@ -156,7 +159,8 @@ impl RoleTracker {
             Some(Role::Replica) => FactMask::Demoted,
             _ => FactMask::Outdated,
         };
-        // Other verdicts say nothing about the facts, and must not weaken the current mask.
+        // An inconclusive verdict, or a healthy instance's failure without a role, says nothing about the
+        // facts, and must not weaken the current mask.
         let is_conclusive = match verdict.outcome {
             Outcome::Passed | Outcome::Warning => true,
             Outcome::Failed | Outcome::FailedNow => role.is_some() || !subject.is_healthy(),

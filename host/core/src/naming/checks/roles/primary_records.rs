@@ -36,11 +36,13 @@ pub(super) struct LocalRecord {
     /// Whether the row still has the form of 0.9.0, and must be converted.
     is_legacy: bool,
     pub record: Arc<PrimaryRecord>,
-    /// When this member learnt of each wait. After a restart, the waits begin again.
+    /// The running promotion window of each server, and when this member learnt of the window. After a
+    /// restart, the windows begin again.
     waits: BTreeMap<String, (ClaimWait, Millis)>,
     /// Since when each ephemeral server of the record has been missing from the list.
     absent_since: BTreeMap<String, Millis>,
-    /// The admitted servers that get no writers here, because this member could not report what it saw.
+    /// The servers that the record allows to get writers, but that get none from this member, because it has
+    /// seen a failure or a promotion that the record may lack. See `surveys`.
     pub doubts: BTreeSet<String>,
 }
 
@@ -73,7 +75,7 @@ impl PrimaryRecords {
     }
 }
 
-/// This member's knowledge of the registered instances.
+/// How far this member can trust that an instance which is missing from its registry is really gone.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::naming) struct RegistryKnowledge {
     /// Whether this member has the ephemeral instances of the other members.
@@ -112,7 +114,8 @@ impl RoleTracker {
         let previous = self.primaries.by_service.remove(service.key);
         let is_legacy = matches!(stored, Some(StoredRecord::V1(_)));
         let record = stored.map(|stored| Arc::new(PrimaryRecord::from(stored)));
-        // A new record lacks the servers whose first verdict has crossed its creation.
+        // If the record is new or removed, all servers are probed. A new record lacks the servers whose first
+        // verdict arrived while the record was being created.
         let pair = previous.as_ref().map(|local| &*local.record).zip(record.as_deref());
         let changed = scheduler.targets_in(service).filter(|(instance, _)| {
             pair.is_none_or(|(old, new)| needs_probe(old, new, &instance.metadata_id()))
@@ -207,7 +210,8 @@ impl RoleTracker {
         let snapshot = service.entry.and_then(|entry| entry.snapshot.as_deref());
         let is_persistent = snapshot.is_some_and(|snapshot| !snapshot.ephemeral);
         let mut absent_since = BTreeMap::new();
-        // One report ends the wait for probes, whichever server it is about.
+        // An empty record waits until all servers have been probed. Once none is missing, any report ends
+        // that wait, so the stored observation of one server is reported again.
         let mut ends_wait = record.awaits_probes() && !lacks_servers(&record, service, "");
         for (server, stored) in record.servers() {
             let listed = snapshot.and_then(|snapshot| snapshot.instances.get_by_id(server));

@@ -106,7 +106,8 @@ impl RoleTracker {
         self.targets.get(&id)?.claim_revision
     }
 
-    /// Returns whether the record has learnt more of a server since its probe started.
+    /// Returns whether the server's revision in the record has changed since its probe started, so that the
+    /// probe's result may be older than the record.
     pub(crate) fn has_new_claim(&self, id: TargetId, subject: Subject<'_>) -> bool {
         self.probed_revision(id) != self.claim_revision(subject)
     }
@@ -160,7 +161,9 @@ impl RoleTracker {
         }
     }
 
-    /// Returns the state of a server after its last verdict, and whether that verdict has established it.
+    /// Returns the observation to report for a server, and whether the last verdict has established that
+    /// observation. If not, the observation is carried over from the record, as after an inconclusive
+    /// verdict.
     fn observe(
         &mut self,
         probed: Probed<'_>,

@@ -164,7 +164,8 @@ impl RoleTracker {
     /// Gives no writers to a server that may have lost the record, while this member is not fresh or
     /// surveys the service. `next` is `record` with the last verdict of the probed server.
     ///
-    /// A later pass changes nothing: the others may have recorded a successor that this member cannot reach.
+    /// A later pass does not end the doubt: the other members may have recorded a successor that this member
+    /// cannot reach.
     pub(super) fn update_doubts(
         &mut self,
         now: Millis,

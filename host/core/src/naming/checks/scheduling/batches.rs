@@ -19,12 +19,13 @@ pub(crate) type BatchTargets = Vec<(Arc<Instance>, Option<TargetId>)>;
 pub(super) struct Batches {
     /// Only batches with a target.
     targets: BTreeMap<(ServiceKey, ClientId), BatchTargets>,
-    /// The clients whose batch a check leaves out without having been told to.
+    /// The clients whose batch is unchecked only because the check leaves out batches by default. Reports
+    /// name such services, because the operator may expect the instances to be checked.
     skipped: ServiceMap<BTreeSet<ClientId>>,
 }
 
-/// The targets that a publication had before it changed. Its instances claim them, so that an instance keeps
-/// its verdicts when others join or leave its batch.
+/// The targets that a publication had before it changed. Each instance of the new publication claims its
+/// previous target, and so keeps its verdicts when other instances join or leave the batch.
 pub(in crate::naming) struct PreviousTargets {
     /// The unclaimed target of a publication that had one instance.
     pub single: Option<TargetId>,
@@ -117,7 +118,8 @@ impl ProbeScheduler {
         }
     }
 
-    /// Returns whether a check leaves out a batch of the service without having been told to.
+    /// Returns whether a batch of the service is unchecked only because its check leaves out batches by
+    /// default.
     pub(crate) fn has_skipped_batch(&self, service: &ServiceKey) -> bool {
         self.batches.skipped.contains_key(service)
     }

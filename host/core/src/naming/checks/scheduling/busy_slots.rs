@@ -1,5 +1,5 @@
-//! Shares the slots of busy probes between services, so that a service whose probes hang cannot delay the
-//! probes of the other services.
+//! Shares the slots of *busy* probes, which may need the CPU, between services. So a service whose probes
+//! hang cannot delay the probes of the other services.
 
 use crate::base::ids::{ServiceKey, ServiceMap};
 

@@ -4,8 +4,9 @@
 //! CPU. The executor reports when a probe only waits. So the queue forms here, where it is fair and no
 //! timeout runs. The numbers are in `limits`.
 //!
-//! Each kind of probe has a queue, in which services take turns. For example, 5,000 instances are dark and
-//! use their whole timeout. Their probes get two turns in ten, so a crash elsewhere is still noticed in time.
+//! Each kind of probe has a queue, in which services take turns. For example, 5,000 unhealthy instances do
+//! not answer, so their probes use the whole timeout. Those probes get two turns in ten, so a crash elsewhere
+//! is still noticed in time.
 
 use super::busy_slots::BusySlots;
 use super::fair_queue::FairQueue;

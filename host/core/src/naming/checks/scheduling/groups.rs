@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 #[derive(Debug)]
 pub(super) struct ProbeGroup {
     members: BTreeSet<TargetId>,
-    /// Whether the latest result was shareable. That is assumed before the first result.
+    /// Whether the latest result held for all targets of the group (`ProbeReport::is_shareable`). That is
+    /// assumed before the first result.
     pub is_shareable: bool,
     /// The start of the latest shared probe.
     pub last_start: Option<Millis>,
@@ -29,7 +30,8 @@ impl ProbeGroup {
 
 #[derive(Debug, Default)]
 pub(super) struct ProbeGroups {
-    /// Targets that are alone with their key. They need no allocation, and their probes do not read this.
+    /// Targets that are alone with their key. They need no allocated group, and their probes do not read this
+    /// map.
     single: HashMap<GroupKey, TargetId>,
     groups: HashMap<GroupKey, ProbeGroup>,
 }

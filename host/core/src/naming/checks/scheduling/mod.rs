@@ -1,7 +1,7 @@
 //! Decides when each target is probed.
 //!
-//! Every member has a target and a timer for every checked instance, although only one member probes it. So
-//! the probes stay spread over the interval when another member takes over.
+//! Every member has a target and a timer for every checked instance, although normally only one member probes
+//! the instance. So the probes stay spread over the interval when another member takes over.
 //!
 //! Overload never fails a target: a probe that cannot start is queued, the next probe is scheduled from the
 //! actual start, and the delay is measured.

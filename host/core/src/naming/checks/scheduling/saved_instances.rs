@@ -47,8 +47,10 @@ impl SavedTargets {
     }
 }
 
-/// Returns whether a saved instance was probed before the restart. Only then it has a stored check record. An
-/// instance of a batch may have been left out of its check.
+/// Returns whether a check covers a saved instance now, and the instance was probed before the restart.
+///
+/// Only a probed instance has a stored check record. The covering check alone proves nothing, because the
+/// instance may have been in a batch, which that check leaves out.
 fn has_check(instance: &Instance) -> bool {
     instance.check.revision().is_some() && !instance.check.has_nothing_stored()
 }

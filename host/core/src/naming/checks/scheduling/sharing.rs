@@ -19,8 +19,9 @@ use crate::verdicts::check_state::STARTUP_INTERVAL;
 use std::collections::BTreeSet;
 
 impl ProbeScheduler {
-    /// Returns when a target that a deployment waits for may be probed: a second after its group's last
-    /// probe. A provider registers its interfaces one after another, and must not get a probe for each.
+    /// Returns the earliest time for a probe ahead of the regular interval: now, but no sooner than a second
+    /// after the group's last shared probe. A provider registers its interfaces one after another, and must
+    /// not get a probe for each.
     pub(super) fn earliest_start(&self, now: Millis, key: GroupKey) -> Millis {
         let last_start = self.groups.sharing(key).and_then(|group| group.last_start);
         last_start.map_or(now, |start| now.max(start + STARTUP_INTERVAL))
@@ -53,8 +54,9 @@ impl ProbeScheduler {
         let probed = self.get(id)?;
         let may_share = |other: &TargetId| {
             self.get(*other).is_some_and(|other| {
-                // A new instance is probed every second. That must not use up the `fall` failures of the
-                // established targets at its address.
+                // Only targets that are nearly due join. A starting instance is probed every second, and
+                // would otherwise make the established targets at its address reach `fall` failures within
+                // seconds.
                 let is_nearly_due = other.due <= now + Millis(other.interval.0 / 2);
                 // Not even a collision of keys may give one tenant the results of another.
                 let has_same_owner =

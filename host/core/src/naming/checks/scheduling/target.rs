@@ -40,15 +40,17 @@ pub(in crate::naming) struct Target {
     pub(super) is_queued: bool,
     /// Whether the target waits for the result of another target's probe.
     pub(super) is_sharing: bool,
-    /// Whether the target is due together with a group that has stopped sharing its probes.
+    /// Whether the next pause is shortened at random, because the target's group has stopped sharing probes
+    /// and all its targets would otherwise stay due together.
     pub(super) needs_spread: bool,
-    /// The number of timers that may fire without a review, while another member probes the target.
+    /// The number of timers that may still fire without a look at the registry, while another member probes
+    /// the target. See *standby* in `timing`.
     pub(super) standby_rounds: u8,
     /// The fingerprint of the check and the address of the latest probe.
     fingerprint: u64,
     /// The registration that had yet to pass its check when the latest probe started.
     registration: Option<u64>,
-    /// The end of the time in which a new instance is starting.
+    /// When the instance stops being *starting*; see `is_starting`. Not set for any other instance.
     startup_end: OptionalDeadline,
 }
 
@@ -98,8 +100,9 @@ impl Target {
     pub(super) fn begin(&mut self, now: Millis, subject: Subject<'_>, check: &ResolvedCheck) -> ProbeStart {
         let record = &subject.instance.check;
         let previous = std::mem::replace(&mut self.registration, record.registration);
-        // Without `--readiness`, failures count after one interval, about when they do for an instance that
-        // is not held back.
+        // Only `--readiness` grants the whole startup period. Any other held-back instance is starting for
+        // one maximum interval, so its failures count about as early as those of an instance that is not held
+        // back.
         let period = if record.has_startup_period() {
             STARTUP_PERIOD
         } else {
@@ -168,8 +171,10 @@ impl Target {
         u16::from_le_bytes([low, high])
     }
 
-    /// Returns whether the instance is new and held back, so that it is probed often and its failures are
-    /// expected.
+    /// Returns whether the instance is *starting*: new, held back from calls until its first pass, and still
+    /// in its startup period. Such an instance is probed every second, and its failures do not make it
+    /// unhealthy. For example, under `--readiness` a pod may refuse connections for 120 s after its first
+    /// probe.
     pub(crate) fn is_starting(&self, now: Millis) -> bool {
         self.startup_end.time().is_some_and(|end| now < end)
     }

@@ -2,6 +2,9 @@
 //!
 //! A timer is never cancelled. A change of `Target::due` adds another timer, and the obsolete timer is
 //! ignored when it fires.
+//!
+//! A target that another member probes is on *standby*: most of its timers only set the next timer. The other
+//! timers are *reviews*, in which `HealthChecks::probe_due` looks up the instance and its check.
 
 use super::ProbeScheduler;
 use super::target::Target;
@@ -14,15 +17,20 @@ use crate::naming::checks::selection::{GroupKey, ResolvedCheck};
 use crate::naming::checks::subject::Subject;
 use crate::verdicts::check_state::STARTUP_INTERVAL;
 
-/// Number of timers between two reviews of a target that another member probes.
+/// Number of timers that a target on standby skips between two reviews.
 const STANDBY_ROUNDS: u8 = 15;
 
 impl ProbeScheduler {
     /// Returns when a new target is first probed.
     ///
-    /// That is after 2 to 7 s by default, biased to the low end as in Nacos (N287). Two cases cannot wait. A
-    /// service with a recorded primary is probed at once, because a new replica may have been registered as
-    /// healthy. So is an instance that is held back, because its deployment waits for the first pass.
+    /// That is after 2 to 7 s by default, biased to the low end as in Nacos (statement N287 in
+    /// `tests/STATEMENTS.md`). Two cases skip this delay:
+    ///
+    /// - A server of a service that records its primary is due at once, because a new replica may have been
+    ///   registered as healthy.
+    /// - A new registration under a check that holds instances back (no calls before the first pass) is due
+    ///   at `earliest_start`, because its deployment waits for that pass. That is at once, or up to 1 s later
+    ///   if the target's group has just been probed.
     pub(super) fn first_probe_time(
         &mut self,
         now: Millis,
@@ -39,8 +47,9 @@ impl ProbeScheduler {
         } else if is_awaited {
             self.earliest_start(now, group)
         } else {
-            // A group is probed when its first target is due. If each of its 40 targets drew a delay, every
-            // group would be probed at the low end.
+            // Join the group's time. A group is probed as soon as any of its targets is due. If a group of,
+            // say, 40 targets drew 40 delays, the shortest would win, and nearly every group would be probed
+            // after about 2 s.
             let earliest = now + profile.first_delay;
             let allowed = earliest..=earliest + profile.first_spread;
             self.group_due(group).filter(|due| allowed.contains(due)).unwrap_or(now + delay)
@@ -61,8 +70,11 @@ impl ProbeScheduler {
         jitter
     }
 
-    /// Makes a target due after its interval and `jitter`. An instance that is starting waits a second at
-    /// most.
+    /// Makes a target due after its interval and `jitter`.
+    ///
+    /// If the target `needs_spread`, a random time of up to half an interval is taken off this one pause, so
+    /// that targets that have stopped sharing a probe are no longer due together. An instance that is
+    /// starting (see `Target::is_starting`) waits a second at most.
     pub(super) fn schedule_with_jitter(
         &mut self,
         now: Millis,
@@ -94,8 +106,11 @@ impl ProbeScheduler {
         }
     }
 
-    /// Makes a target due as soon as its last result is a second old. The pause keeps a client that registers
-    /// in a loop from having its instance probed without end.
+    /// Brings the next probe forward to a second after the target's last result, but not before
+    /// `earliest_start`. The pause keeps a client that registers in a loop from having its instance probed
+    /// without end.
+    ///
+    /// Does nothing if the target has no result yet, or is due by that time anyway.
     pub(crate) fn advance(&mut self, now: Millis, id: TargetId, timers: &mut Timers) {
         let Some(earliest) = self.get(id).map(|target| self.earliest_start(now, target.group)) else {
             return;
@@ -116,23 +131,31 @@ impl ProbeScheduler {
         }
     }
 
-    /// Lets the next timers of a target that another member probes pass without a review. Most timers of a
-    /// member are such timers, and a review reads the registry.
+    /// Puts a target that another member probes on standby, unless a probe of the target still runs here.
+    ///
+    /// Its next `STANDBY_ROUNDS` timers skip the review. That saves work: most timers of a member belong to
+    /// such targets, and each review reads the registry.
     pub(crate) fn begin_standby(&mut self, id: TargetId) {
         if let Some(target) = self.get_mut(id).filter(|target| !target.is_running()) {
             target.standby_rounds = STANDBY_ROUNDS;
         }
     }
 
-    /// Has a target reviewed at its next timer.
+    /// Ends the standby of a target, so that its next timer is handled in full.
     pub(crate) fn end_standby(&mut self, id: TargetId) {
         if let Some(target) = self.get_mut(id) {
             target.standby_rounds = 0;
         }
     }
 
-    /// Handles a timer, and returns whether that is all. It is if the timer is obsolete, or if the target is
-    /// on standby and not one that `needs_review`.
+    /// Returns `true` if the caller has nothing to do for a probe timer that has fired. That is so in two
+    /// cases:
+    ///
+    /// - The timer is obsolete: the target has been removed, or is now due later.
+    /// - The target is on standby, and `needs_review` returns `false`. This function then counts the round
+    ///   and sets the next timer.
+    ///
+    /// Otherwise any standby ends, and the caller must handle the timer.
     pub(crate) fn skips_timer(
         &mut self,
         now: Millis,

@@ -105,7 +105,8 @@ impl CheckSelector {
         }
     }
 
-    /// Returns what the lists must know of an instance's check, if some member probes the instance.
+    /// Returns the check's revision and its rules for listing the instance, or `None` if no member probes the
+    /// instance.
     pub(super) fn coverage(&mut self, subject: Subject<'_>, is_batch: bool) -> Option<Coverage> {
         let Subject { service, instance } = subject;
         let may_have_check = !instance.ephemeral || self.may_check_ephemeral(service);

@@ -37,9 +37,11 @@ pub(in crate::naming) struct ResolvedCheck {
     pub facts: FactSelection,
     /// All names in `facts`.
     pub fact_names: Arc<[String]>,
-    /// What the lists must know of the check.
+    /// The check's revision, and its rules for listing instances, such as whether failing instances are
+    /// hidden.
     pub coverage: Coverage,
-    /// The text that is stored with the check's failures, if they may hide instances.
+    /// The *stamp* that is stored with the check's failures: its revision, or `allow-empty` for a binding
+    /// with that option. `None` if the failures hide no instance.
     failure_stamp: Option<ArcStr>,
     /// A hash of `checker`.
     fingerprint: u64,
@@ -119,11 +121,11 @@ impl ResolvedCheck {
         })
     }
 
-    /// Returns the revision to store with a failure of `subject`, if that failure may hide the instance.
+    /// Returns the stamp to store with a failure of `subject`, if that failure may hide the instance.
     ///
-    /// The lists spare stamped failures while no instance of the service passes. A rejected client
-    /// certificate is always stamped: one wrong certificate fails every instance, and must not empty the
-    /// service.
+    /// Lists keep an instance whose failure is stamped with a revision while no instance of the service
+    /// passes, because the check itself may be wrong. A rejected client certificate is always stamped: one
+    /// wrong certificate fails every instance, and must not empty the service.
     pub(crate) fn failure_stamp(&self, subject: Subject<'_>, last: Option<&Verdict>) -> Option<&ArcStr> {
         if last.is_some_and(|verdict| verdict.code == CERTIFICATE_REJECTED) {
             return Some(&self.coverage.revision);

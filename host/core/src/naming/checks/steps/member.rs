@@ -19,7 +19,11 @@ impl HealthChecks {
         self.roles.set_starting(now, is_starting, &mut self.output);
     }
 
-    /// Records whether this member receives durable writes.
+    /// Records whether this member keeps up with Raft's writes (is *fresh*).
+    ///
+    /// A member that becomes fresh again repeats the probes whose results it could not propose. After 5 s or
+    /// more, longer than an election takes, the member also forgets its counts of verdicts, which may reflect
+    /// its own network, and surveys the recorded primaries, because it may have missed a failover.
     pub(crate) fn set_freshness(&mut self, now: Millis, freshness: Freshness) {
         let previous = std::mem::replace(&mut self.member.freshness, freshness);
         if !freshness.is_fresh() {

@@ -1,5 +1,8 @@
-//! [`HealthChecks`], which owns the four parts and passes values between them. The rules are in the parts: a
-//! step only says in which order they are asked.
+//! [`HealthChecks`], which owns the four parts and passes values between them.
+//!
+//! Most rules are in the parts, and a step says in which order the parts are asked. A few small rules that
+//! span several parts are here, such as which member probes a target, and when a target is parked or
+//! restarted.
 //!
 //! | file | handles |
 //! |---|---|
@@ -42,7 +45,8 @@ pub(in crate::naming) struct HealthChecks {
     roles: RoleTracker,
     member: Member,
     output: Output,
-    /// The date of the current step.
+    /// The wall-clock time of the current step, which dates the changes to records of primaries. Timers use
+    /// `now` instead.
     date: Millis,
 }
 
@@ -182,12 +186,12 @@ impl HealthChecks {
         std::mem::take(&mut self.output.reselected)
     }
 
-    /// Returns the services whose corrections or notes have changed since the last call.
+    /// Returns the services whose list must be built again since the last call; see `Output::changed_lists`.
     pub(crate) fn take_changed_lists(&mut self) -> Vec<ServiceKey> {
         std::mem::take(&mut self.output.changed_lists)
     }
 
-    /// Returns the services whose lists have been withheld until now.
+    /// Returns the services whose lists were withheld until their survey ended, and must now be pushed.
     pub(crate) fn take_released(&mut self) -> BTreeSet<ServiceKey> {
         self.roles.take_released()
     }

@@ -48,12 +48,14 @@ impl HealthChecks {
         Inputs { registry, selector: &self.selector, scheduler: &self.scheduler, member: &self.member }
     }
 
-    /// Returns what the lists must know of an instance's check, if some member probes the instance.
+    /// Returns the check's revision and its rules for listing the instance, or `None` if no member probes the
+    /// instance.
     pub(crate) fn coverage(&mut self, subject: Subject<'_>, is_batch: bool) -> Option<Coverage> {
         self.selector.coverage(subject, is_batch)
     }
 
-    /// Returns the notes for a service's next list.
+    /// Returns what a service's next list carries from the checks: whether a batch is left unchecked, the
+    /// record of the primary, and whether the list is withheld.
     pub(crate) fn notes(&self, service: &ServiceKey) -> CheckNotes {
         let primary = self.roles.primary_record(service).cloned();
         CheckNotes::new(self.scheduler.has_skipped_batch(service), primary, self.roles.withholds(service))

@@ -58,7 +58,8 @@ impl HealthChecks {
             handler.evaluator.forget_probes(id);
         }
         self.scheduler.finish(now, id, &decided.verdict, duration, &check.profile);
-        // Under overload, a confirmation must not take the place of another target's regular probe.
+        // The quick repeat of a probe is left out while probes are queued, because it would take the place of
+        // another target's regular probe.
         if needs_confirmation && self.scheduler.queued() == 0 {
             self.scheduler.advance(now, id, &mut self.output.timers);
         }

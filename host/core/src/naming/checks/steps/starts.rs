@@ -58,7 +58,8 @@ impl HealthChecks {
         self.evaluator.forget_probes(id);
         self.roles.forget_facts(id);
         let has_no_check = check.checker.is_none();
-        // Only the removal of the check withdraws its results, and only the responsible member does so.
+        // A check that is only switched off keeps its results. Those of a removed check are withdrawn, by the
+        // member that would probe the target.
         if has_no_check && self.probes_here(id) {
             self.output.pending.withdraw_warning(subject);
             self.roles.withdraw_facts(subject, &mut self.output);
@@ -146,7 +147,8 @@ impl HealthChecks {
         self.start_queued(now, registry);
     }
 
-    /// Advances the next probe of a target whose last verdict is too old for a caller.
+    /// Advances the next probe of a target that this member probes, so that a caller who has asked for the
+    /// instance's health soon finds a newer verdict.
     pub(crate) fn refresh(&mut self, now: Millis, id: TargetId) {
         if self.probes_here(id) && self.scheduler.get(id).is_some_and(|target| !target.is_running()) {
             self.scheduler.advance(now, id, &mut self.output.timers);

@@ -250,7 +250,7 @@ impl HealthChecks {
         }
     }
 
-    /// Makes as many targets follow the current rules as one step handles.
+    /// Applies changed rules to the targets of the queued services, as many as one step handles.
     pub(super) fn follow_rules(&mut self, now: Millis, registry: &mut Registry) {
         let mut handled = 0;
         while handled < MAX_STEP_ITEMS
@@ -278,7 +278,8 @@ impl HealthChecks {
         }
     }
 
-    /// Replaces a target by a new target if it `has_new_check`, or waits for longer than its check allows.
+    /// Replaces a target by a new target if it `has_new_check`, or if its interval exceeds the check's
+    /// maximum. For example, a target must not wait for 60 s after the operator has set the interval to 5 s.
     /// The earlier verdicts no longer count, nor does the verdict of a running probe.
     fn restart_if_outdated(
         &mut self,
