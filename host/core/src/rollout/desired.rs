@@ -126,7 +126,8 @@ impl BoundNames {
     }
 }
 
-/// Maximum number of bindings per filter. Further bindings are ignored.
+/// Maximum number of bindings per filter. Further bindings are ignored. A replicated operation applies
+/// this limit, so another value would change the effect of logged commands.
 pub const MAX_BINDINGS: usize = 64;
 
 /// A version being rolled out.

@@ -82,8 +82,9 @@ impl DesiredPlugin {
         let Some((active_serial, ended)) = mark.serials else { return !is_same };
         let discarded =
             self.rolled_back.as_ref().filter(|record| record.serial > ended && !record.was_active);
-        // A restored or adopted version has the serial 0, so the serial cannot show whether another version
-        // was active for a while. Only the absence of other rollouts shows that.
+        // A version that became active without a rollout of its own has the serial 0, so the serial cannot
+        // show whether another version was active for a while. Only the absence of other rollouts shows that:
+        // no rollout has ended since the mark, or only the rollout of the `discarded` candidate.
         let has_stayed = active_serial > 0 || self.ended_serial() == ended + u64::from(discarded.is_some());
         let is_unchanged = is_same && active_serial == self.active_serial && has_stayed;
         let has_new_candidate = self
@@ -99,7 +100,8 @@ impl DesiredPlugin {
     }
 
     /// Returns whether `version` is the active version or the candidate, or was installed after the active
-    /// version. Only a file that overwrites such a version can ask for a known version again.
+    /// version. Only a file that overwrites such a version can ask for a known version again. Without an
+    /// active version, every known version is up to date.
     pub(super) fn is_up_to_date(&self, version: &VersionId) -> bool {
         let position = |version: &VersionId| self.known.iter().position(|known| known.version.is(version));
         let active = self.active_id().and_then(|active| position(&active));

@@ -40,7 +40,7 @@ impl Probed<'_> {
     }
 }
 
-/// The state that reviews and reports of many targets read.
+/// The state that is read when many targets are reviewed or reported on.
 #[derive(Clone, Copy)]
 pub(in crate::naming) struct Inputs<'a> {
     pub registry: &'a Registry,

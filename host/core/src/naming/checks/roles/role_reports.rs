@@ -61,7 +61,9 @@ impl LocalRecord {
             return false;
         }
         if self.record.admits(&server) {
-            // Only a failure in the role of a primary needs `rise` passes.
+            // The record gives this server writers, so an unhealthy server recovers with this one pass, as
+            // when it has just been promoted. The exception is a server that the record last saw writable,
+            // but in another state: it has failed as a primary, and needs `rise` passes like any instance.
             return !subject.is_healthy() && (is_known || !known.is_some_and(ServerRecord::is_writable));
         }
         if !next.admits(&server) {
@@ -142,7 +144,9 @@ impl RoleTracker {
         };
         let Some(local) = self.primaries.by_service.get(service) else { return };
         let has_waited = local.has_waited(now, &server);
-        // Applying a report visits every server, and a pool may have many.
+        // Applying a report visits every server, and a pool may have many, so a report that cannot change the
+        // record is skipped. It can if the server's state differs, or if its promotion window has expired
+        // (`has_waited`). So can any report on the recorded server, or one that activates an unused record.
         let is_news = known.is_none_or(|known| known.observation != observation)
             || has_waited
             || record.primary().is_some_and(|primary| primary.server == server)
@@ -181,7 +185,9 @@ impl RoleTracker {
         }
         let is_silent = Role::of(verdict).is_none() && verdict.outcome.is_failure();
         state.silent = if is_silent { state.silent.saturating_add(1) } else { 0 };
-        // A standby is unhealthy already, so no threshold keeps one timeout from reporting it as down.
+        // A standby is a replica that the check rejects for its role. It is unhealthy already, so its health
+        // cannot show whether `fall` is reached. Its silent probes are counted here instead, so that one
+        // timeout does not report the standby as down.
         let is_standby = known.and_then(ServerRecord::role) == Some(Role::Replica) && !before.is_passing;
         let is_below_fall = verdict.outcome == Outcome::Failed && state.silent < check.profile.fall;
         if is_silent && (is_healthy || (is_standby && is_below_fall)) {
