@@ -70,13 +70,10 @@ impl AccessControl {
         self.add_grant(grant, token, at);
     }
 
-    /// Returns whether a login must be checked, but cannot be. A member without a leader cannot tell, because
-    /// another member may be waiting to store the token.
+    /// Returns whether a login must be checked, but cannot be, as far as this member knows.
     pub(crate) fn has_lost_refresh_token(&self, identity: &Identity) -> bool {
         let Some(id) = identity.id.as_deref().filter(|_| identity.has_refresh_token) else { return false };
-        let is_lost =
-            self.0.accounts.refresh_grants.lock().is_lost(id, identity.verified, self.0.clock.date());
-        is_lost && self.0.store.status().leader.is_some()
+        self.0.accounts.refresh_grants.lock().is_lost(id, identity.verified, self.0.clock.date())
     }
 
     fn add_grant(&self, grant: RefreshGrant, token: &RefreshToken, renewed: Millis) {

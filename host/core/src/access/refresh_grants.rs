@@ -105,11 +105,12 @@ impl RefreshGrants {
 
     /// Returns whether the refresh token of the login of `id` at the date `at` is lost, so that the login
     /// cannot be checked. That happens if the login is later than a restored backup, or if its member had no
-    /// quorum and has restarted. The grant of a later login serves as well.
+    /// quorum and has restarted. The grant of a later login serves as well, while it is checked.
     pub fn is_lost(&self, id: &str, at: Millis, date: Millis) -> bool {
         let first = RefreshGrant { id: id.to_owned(), at, ..RefreshGrant::default() };
-        let mut known = self.stored.range(first..).take(1).chain(self.unsaved.get(id));
-        date >= at + STORAGE_GRACE && !known.any(|grant| grant.id == id && grant.at >= at)
+        let stored = self.stored.range(first..).take_while(|grant| grant.id == id);
+        let current = stored.chain(self.unsaved.get(id)).max();
+        date >= at + STORAGE_GRACE && current.is_none_or(|grant| grant.at < at || grant.until <= date)
     }
 
     /// Returns the current grants that are due, and postpones them in case their check fails.
@@ -157,6 +158,7 @@ mod tests {
         assert!(!is_lost("dana", 50, 1_000), "the grant of a later login");
         assert!(!is_lost("dana", 200, 499), "its member may still store the grant");
         assert!(is_lost("dana", 200, 500), "only the grant of an earlier login");
+        assert!(is_lost("dana", 50, 18_000), "the later login has expired first");
         assert!(is_lost("anna", 100, 1_000), "only the grant of another person");
     }
 
