@@ -1,10 +1,11 @@
 """Static checks. Each function raises `CheckError` when it finds a problem."""
 
+import platform
 import re
 import sys
 from pathlib import Path
 
-from .commands import ROOT, CheckError, output, run, source_files
+from .commands import ROOT, TARGET, CheckError, output, run, source_files
 from .programs import packages
 
 LINT = ROOT / "tests" / "lint"
@@ -40,6 +41,16 @@ def sdk_rustdoc() -> None:
 def core_without_io() -> None:
     """Checks that host/core compiles for a target without files, sockets and clocks."""
     run("cargo", "check", "--quiet", "--locked", "--package", "muster-core", "--target", "wasm32-unknown-unknown")
+
+
+def sanitized_memops() -> None:
+    """Runs the tests of host/memops under AddressSanitizer. On other processors the crate is empty."""
+    if platform.machine() != "x86_64":
+        return
+    # Sanitizers are unstable. The variable unlocks them in the pinned compiler, which ships their runtime.
+    environment = {"RUSTC_BOOTSTRAP": "1", "RUSTFLAGS": "-Zsanitizer=address", "ASAN_OPTIONS": "detect_leaks=0"}
+    build = ("--target=x86_64-unknown-linux-gnu", f"--target-dir={TARGET / 'sanitized'}")
+    run("cargo", "test", "--quiet", "--locked", "--package=muster-memops", *build, env=environment)
 
 
 def frozen_interfaces() -> None:

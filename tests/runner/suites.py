@@ -179,6 +179,7 @@ EXTENDED = [
             checks.clippy,
             checks.sdk_rustdoc,
             checks.core_without_io,
+            checks.sanitized_memops,
             checks.dependencies,
             checks.python,
             checks.shell,

@@ -7,6 +7,8 @@
 //! The linker prefers them to musl's once a program names this crate. With any other C library they replace
 //! nothing, and are only tested.
 //!
+//! A copied range may be uninitialised, as the padding of a struct is, so copies move `MaybeUninit` values.
+//!
 //! The crate must be optimised in every profile: unoptimised code calls `memcpy` to move a block.
 
 #![cfg(target_arch = "x86_64")]
@@ -17,6 +19,7 @@
 #![allow(suspicious_runtime_symbol_definitions, reason = "a pointer to bytes is passed like one to `c_void`")]
 
 use core::arch::x86_64::{__m128i, _mm_cmpeq_epi8, _mm_movemask_epi8, _mm_set1_epi8};
+use core::mem::MaybeUninit;
 
 /// The unit of the loops.
 type Block = [__m128i; 4];
@@ -62,8 +65,8 @@ unsafe fn copy_ends<T: Copy>(to: *mut u8, from: *const u8, len: usize) {
     let last_at = len.wrapping_sub(size_of::<T>());
     // SAFETY: both are within the ranges.
     unsafe {
-        let first = read::<T>(from, 0);
-        let last = read::<T>(from, last_at);
+        let first = read::<MaybeUninit<T>>(from, 0);
+        let last = read::<MaybeUninit<T>>(from, last_at);
         write(to, 0, first);
         write(to, last_at, last);
     }
@@ -76,19 +79,19 @@ unsafe fn copy_blocks(to: *mut u8, from: *const u8, len: usize) {
     // SAFETY: every block starts between 0 and `last_at`. The ends are read first and written last, and the
     // blocks between them are copied in the direction in which none is overwritten before it is read.
     unsafe {
-        let first = read::<Block>(from, 0);
-        let last = read::<Block>(from, last_at);
+        let first = read::<MaybeUninit<Block>>(from, 0);
+        let last = read::<MaybeUninit<Block>>(from, last_at);
         if to.addr().wrapping_sub(from.addr()) >= len {
             let mut at = next_aligned(to);
             while at < last_at {
-                write(to, at, read::<Block>(from, at));
+                write(to, at, read::<MaybeUninit<Block>>(from, at));
                 at = at.wrapping_add(BLOCK_BYTES);
             }
         } else {
             let mut at = last_at;
             while at > BLOCK_BYTES {
                 at = at.wrapping_sub(BLOCK_BYTES);
-                write(to, at, read::<Block>(from, at));
+                write(to, at, read::<MaybeUninit<Block>>(from, at));
             }
         }
         write(to, 0, first);
@@ -140,7 +143,7 @@ unsafe fn fill_ends<T: Copy>(to: *mut u8, value: T, len: usize) {
 /// Compares `len` bytes, and returns the difference between the first two that are not equal, or 0.
 ///
 /// # Safety
-/// Both must be readable for `len` bytes.
+/// Both must be readable and initialised for `len` bytes.
 #[cfg_attr(target_env = "musl", unsafe(no_mangle))]
 pub unsafe extern "C" fn memcmp(left: *const u8, right: *const u8, len: usize) -> i32 {
     // SAFETY: in each arm, `len` is at least the size of the type that is compared.
@@ -161,7 +164,7 @@ pub unsafe extern "C" fn memcmp(left: *const u8, right: *const u8, len: usize) -
 /// Returns 0 if `len` bytes are equal.
 ///
 /// # Safety
-/// Both must be readable for `len` bytes.
+/// Both must be readable and initialised for `len` bytes.
 #[cfg_attr(target_env = "musl", unsafe(no_mangle))]
 pub unsafe extern "C" fn bcmp(left: *const u8, right: *const u8, len: usize) -> i32 {
     // SAFETY: the conditions are the same.

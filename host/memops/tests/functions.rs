@@ -77,3 +77,20 @@ fn the_first_difference_within_the_range_decides_as_an_unsigned_byte() {
         }
     }
 }
+
+/// A sanitizer reports any access beyond these allocations.
+#[test]
+fn no_function_reads_or_writes_beyond_its_range() {
+    for len in 0..MAX_LEN {
+        let mut first = Box::<[u8]>::new_uninit_slice(len);
+        let mut second = Box::<[u8]>::new_uninit_slice(len);
+        let [first, second] = [&mut first, &mut second].map(|bytes| bytes.as_mut_ptr().cast::<u8>());
+        // SAFETY: both have `len` bytes, which are initialised before they are compared.
+        unsafe {
+            memcpy(first, second, len);
+            memset(first, 7, len);
+            memmove(second, first, len);
+            assert_eq!(memcmp(first, second, len), 0, "{len} bytes");
+        }
+    }
+}
