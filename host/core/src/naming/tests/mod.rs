@@ -13,6 +13,7 @@ use crate::verdicts::plugin::{Outcome, Verdict};
 use arcstr::ArcStr;
 
 mod bindings;
+mod calls;
 mod check_rules;
 mod denied_targets;
 mod ephemeral_checks;

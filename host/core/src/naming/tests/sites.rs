@@ -3,7 +3,7 @@
 use super::bindings::{check, connection, namespace};
 use super::*;
 use crate::checks::check_binding::BoundCheck;
-use crate::sites::{Listing, SILENT_AFTER, Site};
+use crate::sites::{Evacuation, EvacuationScope, Listing, SILENT_AFTER, Site};
 use crate::verdicts::facts::KEY_SINGLE_PRIMARY;
 
 const EAST: [u16; 2] = [101, 102];
@@ -288,4 +288,17 @@ fn delta_is_offered_only_if_it_can_name_every_change() {
     let emptied = cursor(&node, None).revision;
     node.step(|naming, _| naming.delete_service(&web())).unwrap();
     assert_eq!([revision, emptied].map(|at| cursor(&node, Some((run, at))).after), [None, Some(emptied)]);
+}
+
+#[test]
+fn copies_replace_a_drained_instance_only_during_an_evacuation() {
+    let mut node = node_with(Some(check("HTTP")));
+    let replacements = |node: &TestNode| {
+        let list = &node.published[&web()];
+        list.replacements(|_| true).count_for(list.instances.iter().next().unwrap())
+    };
+    assert_eq!(replacements(&node), 0);
+    let scope = EvacuationScope { namespace: "*".into(), group: "*".into(), services: vec!["*".into()] };
+    node.propose(Command::Evacuate(Box::new(Evacuation { scope, since: Millis(1), user: None })));
+    assert_eq!(replacements(&node), EAST.len());
 }
