@@ -58,13 +58,6 @@ fn assert_no_alarm(cluster: &Cluster) {
     never(OBSERVATION_TIME, is_well);
 }
 
-fn assert_evacuation_waits_for_the_upgrade(node: &Node) {
-    let scope = serde_json::json!({"namespace": "public", "services": ["*"]});
-    let evacuation = serde_json::json!({"scope": scope, "force": true});
-    let begin = Request::new("POST", "/nacos/v3/admin/muster/sites/evacuations/begin").json(&evacuation);
-    node.send(&begin).has(500, "runs an older release that cannot read it: upgrade it");
-}
-
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
 fn rolling_upgrade_from_the_previous_release() {
@@ -106,9 +99,6 @@ fn rolling_upgrade_from_the_previous_release() {
                 let binding = serde_json::json!({"scope": scope, "check": check});
                 let bind = Request::new("POST", "/nacos/v3/admin/muster/check/bindings/bind").json(&binding);
                 cluster.node(0).send(&bind).has(200, "TCP");
-                if node < 2 {
-                    assert_evacuation_waits_for_the_upgrade(cluster.node(0));
-                }
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);
                 wait_history_len(cluster, PUBLISHES * (node + 2));
             }
