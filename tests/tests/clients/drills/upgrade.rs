@@ -58,6 +58,15 @@ fn assert_no_alarm(cluster: &Cluster) {
     never(OBSERVATION_TIME, is_well);
 }
 
+/// Members of the previous release would ignore the rule, and keep listing the host's instances.
+fn assert_host_drain_waits_for_the_upgrade(node: &Node) {
+    let server = format!("http://{}", node.addr);
+    let drain = ["instance", "drain", "127.0.0.9", "--until-undo", "--force", "--server", &server];
+    let output = Command::new(binary()).args(drain).output().expect("it starts");
+    let names_the_cause = String::from_utf8_lossy(&output.stderr).contains("on every member");
+    assert!(!output.status.success() && names_the_cause, "{output:?}");
+}
+
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
 fn rolling_upgrade_from_the_previous_release() {
@@ -99,6 +108,9 @@ fn rolling_upgrade_from_the_previous_release() {
                 let binding = serde_json::json!({"scope": scope, "check": check});
                 let bind = Request::new("POST", "/nacos/v3/admin/muster/check/bindings/bind").json(&binding);
                 cluster.node(0).send(&bind).has(200, "TCP");
+                if node < 2 {
+                    assert_host_drain_waits_for_the_upgrade(cluster.node(0));
+                }
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);
                 wait_history_len(cluster, PUBLISHES * (node + 2));
             }
