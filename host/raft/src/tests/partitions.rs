@@ -105,6 +105,8 @@ async fn the_last_follower_of_a_disconnected_leader_helps_to_elect_another() {
     let stores = group.heal().await;
     group.cut(&stores, &[(&[0], &[2, 3]), (&[4], &[0, 1, 2, 3])]);
     stores[0].set_fitness(Fitness { has_quorum: false, is_disconnected: true, ..Fitness::FIT });
-    agreed_leader(&stores, &[0, 4]).await;
+    // Any of the three may win. The old leader is not judged: it follows member 1 if that member wins,
+    // and has no leader otherwise.
+    agreed_leader(&stores[1..], &[3]).await;
     group.stop().await;
 }
