@@ -81,7 +81,7 @@ impl LeftOut {
     }
 
     /// Returns the item for a Nacos that does not take registrations.
-    pub(super) fn copies(reason: String) -> Self {
+    pub(super) fn exports(reason: String) -> Self {
         let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the \
                       providers that move";
         Self { cause: Cause::Unavailable, kind: "copies", name: "in Nacos".into(), reason, remedy }

@@ -17,9 +17,9 @@ const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// By how much a lag may be too low, because a report takes time to arrive and the members' clocks differ.
 const LAG_TOLERANCE: Duration = Duration::from_secs(1);
 /// Time after a change of an instance by which the link reports it as failed, unless Nacos lists it.
-const COPY_TIME: Duration = Duration::from_secs(5);
+const EXPORT_TIME: Duration = Duration::from_secs(5);
 /// Time for which such a failure may still pass: the link may have to replace an operator's values first.
-const COPY_TIMEOUT: Duration = Duration::from_secs(12);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(12);
 /// Begins the one finding about the services that Nacos fails to return.
 pub(crate) const UNREADABLE: &str = "unreadable in Nacos: ";
 /// The finding while Nacos lists fewer clients than it will have.
@@ -303,7 +303,7 @@ async fn fault_in(
     }
     for (service, address) in instances {
         warn_if_persistent(server, service, address).await?;
-        if let Some(fault) = wait_for_copy(server, service, address, changed).await? {
+        if let Some(fault) = wait_for_export(server, service, address, changed).await? {
             return Ok(Some(format!(
                 "{fault}. An administrator finds the cause with `muster migration status`"
             )));
@@ -331,7 +331,7 @@ async fn warn_if_persistent(server: &NodeClient, service: &ServiceKey, address: 
 
 /// Waits until the link reports on an instance that has `changed`, and returns the fault, if any. A link that
 /// does not report is behind after [`MAX_LAG`]. Needs only read permission on the service.
-async fn wait_for_copy(
+async fn wait_for_export(
     server: &NodeClient,
     service: &ServiceKey,
     address: &str,
@@ -349,11 +349,11 @@ async fn wait_for_copy(
         if state.copying == Some(false) {
             return Ok(Some("the link is stopped, failing or behind".to_owned()));
         }
-        let Some(copy) = state.instance else { return Ok(None) };
-        let needed = if copy.failed { COPY_TIMEOUT } else { COPY_TIME };
-        if Duration::from_millis(copy.lag_millis) + needed < waited {
+        let Some(export) = state.instance else { return Ok(None) };
+        let needed = if export.failed { EXPORT_TIMEOUT } else { EXPORT_TIME };
+        if Duration::from_millis(export.lag_millis) + needed < waited {
             let fault = format!("the link cannot copy {address} of {}, and keeps trying", service.name());
-            return Ok(copy.failed.then(|| escape::line(&fault).to_string()));
+            return Ok(export.failed.then(|| escape::line(&fault).to_string()));
         }
         sleep(POLL_PAUSE).await;
     }
@@ -388,12 +388,12 @@ pub async fn ensure_link_copies(
 ///
 /// # Errors
 /// Fails if the state of the link cannot be read, other than for a lack of permission.
-pub async fn missing_copy(
+pub async fn missing_export(
     server: &NodeClient,
     service: &ServiceKey,
     address: &str,
 ) -> Result<Option<String>, Failure> {
-    match wait_for_copy(server, service, address, Instant::now()).await {
+    match wait_for_export(server, service, address, Instant::now()).await {
         Err(Failure::Request(request)) if request.error.is_denied() => Ok(None),
         result => result,
     }

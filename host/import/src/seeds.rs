@@ -55,7 +55,7 @@ pub(super) async fn list_services(server: &NodeClient, namespace: &str) -> Resul
 }
 
 /// Returns the copied instances that the node lists for `service`, as the source had them.
-pub(super) async fn read_copied(
+pub(super) async fn read_imported(
     server: &NodeClient,
     service: &ServiceName,
 ) -> Result<Vec<Instance>, Failure> {
@@ -63,7 +63,7 @@ pub(super) async fn read_copied(
         Err(failure) if is_bad_request(&failure) => None,
         state => state?,
     };
-    let is_copied =
+    let is_imported =
         |one: &InstanceState| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Imported);
     let original = |one: InstanceState| {
         let InstanceValues { weight, enabled, metadata } = one.registered.unwrap_or(one.values);
@@ -79,7 +79,7 @@ pub(super) async fn read_copied(
             metadata,
         }
     };
-    Ok(state.into_iter().flat_map(|state| state.instances).filter(is_copied).map(original).collect())
+    Ok(state.into_iter().flat_map(|state| state.instances).filter(is_imported).map(original).collect())
 }
 
 /// Divides `lists` into requests. There is always one, which tells the node that the source is not silent.

@@ -96,7 +96,7 @@ fn restart_of_the_command_takes_nothing_from_any_list() {
 }
 
 #[test]
-fn provider_that_returns_to_an_edited_copy_is_not_taken_for_one() {
+fn provider_that_returns_to_an_edited_export_is_not_taken_for_one() {
     let (source, node) = (start_node(), start_node());
     let moving = provider(&node, 1, 1.0);
     let follower = follow(&node, &source, " --two-way");

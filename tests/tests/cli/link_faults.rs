@@ -228,7 +228,7 @@ fn changes_that_the_link_never_copies_are_named() {
 }
 
 #[test]
-fn a_copy_gets_musters_values_or_the_command_fails() {
+fn an_export_gets_musters_values_or_the_command_fails() {
     const DRAIN: &str = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=1&enabled=false";
     let nacos = start_node();
     let node = start_node();

@@ -11,7 +11,7 @@ use muster_base::units::format_duration;
 use muster_command::service_client::ServiceClient;
 use muster_core::verdicts::check_state::CheckState;
 use muster_core::verdicts::plugin::Outcome;
-use muster_import::migration::missing_copy;
+use muster_import::migration::missing_export;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,9 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request. Behind a load balancer, the next one may reach a member that works.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which a link that has not reported is named as the obstacle.
-const COPY_PATIENCE: Duration = Duration::from_secs(15);
+const EXPORT_PATIENCE: Duration = Duration::from_secs(15);
 const NO_RESPONSE: &str = "the node does not respond in time, or has no quorum";
-const NO_COPY: &str =
+const NOT_EXPORTED: &str =
     "it passes its check, but the link has not copied it to Nacos; see `muster migration status`";
 
 #[derive(Debug, clap::Args)]
@@ -128,9 +128,10 @@ async fn poll(
     {
         // A deployment goes on to stop the providers in Nacos, whose consumers then need the copy.
         let address = instance.address();
-        progress = match timeout(COPY_PATIENCE, missing_copy(client.server, &client.key, &address)).await {
+        progress = match timeout(EXPORT_PATIENCE, missing_export(client.server, &client.key, &address)).await
+        {
             Ok(Ok(None)) => Progress::Ready,
-            Ok(Ok(Some(_))) | Err(_) => Progress::Waiting(NO_COPY),
+            Ok(Ok(Some(_))) | Err(_) => Progress::Waiting(NOT_EXPORTED),
             Ok(Err(failure)) => Progress::Unknown(failure.to_string()),
         };
     }

@@ -157,7 +157,7 @@ pub(super) async fn plan(
     if source.has_naming()
         && let Err(error) = probe(source, selection).await
     {
-        report.left_out.push(LeftOut::copies(error.to_string()));
+        report.left_out.push(LeftOut::exports(error.to_string()));
     }
     Ok(())
 }
@@ -222,7 +222,7 @@ impl ExportedInstances {
         for instance in instances {
             let listed = all.entry((instance.ip.clone(), instance.port)).or_default();
             let is_exported = instance.metadata.get(KEY_COPY) == Some(&self.owner);
-            *(if is_exported { &mut listed.copy } else { &mut listed.real }) = Some(instance.clone());
+            *(if is_exported { &mut listed.exported } else { &mut listed.real }) = Some(instance.clone());
         }
         all
     }
@@ -237,7 +237,7 @@ impl ExportedInstances {
     ) {
         let mut listing: BTreeMap<_, _> = listing.map(|(name, all)| (name, self.by_address(all))).collect();
         for (name, all) in &listing {
-            for (address, _) in all.iter().filter(|(_, listed)| listed.copy.is_some()) {
+            for (address, _) in all.iter().filter(|(_, listed)| listed.exported.is_some()) {
                 self.services.entry((*name).clone()).or_default().slots.entry(address.clone()).or_default();
             }
         }
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn incomplete_reading_removes_only_what_the_same_run_has_listed() {
-        let mut copies = ExportedInstances::new("cluster-1".into());
+        let mut exports = ExportedInstances::new("cluster-1".into());
         let mut read = |run: &str, complete: bool, ports: &[u16]| {
             let instance = |port: &u16| {
                 json!({"ip": "127.0.0.1", "port": port, "clusterName": "DEFAULT", "weight": 1.0, "healthy": true,
@@ -389,12 +389,12 @@ mod tests {
             let instances: Vec<_> = ports.iter().map(instance).collect();
             let service = json!({"namespaceId": "public", "groupName": "G", "serviceName": "web", "instances": instances});
             let list = json!({"run": run, "revision": 1, "delta": false, "complete": complete, "services": [service]});
-            copies.take_registrations(
+            exports.take_registrations(
                 serde_json::from_value(list).unwrap(),
                 &Selection::default(),
                 Millis(0),
             );
-            for slot in copies.services.values_mut().flat_map(|service| service.slots.values_mut()) {
+            for slot in exports.services.values_mut().flat_map(|service| service.slots.values_mut()) {
                 if let Presence::Registered(instance) = slot.presence() {
                     slot.record(
                         Write::Export(slot::exported_instance(instance, "cluster-1")),
@@ -403,7 +403,7 @@ mod tests {
                     );
                 }
             }
-            let gone = copies.slots().filter(|(.., slot)| *slot.presence() == Presence::Gone);
+            let gone = exports.slots().filter(|(.., slot)| *slot.presence() == Presence::Gone);
             gone.map(|(_, (_, port), _)| *port).collect::<Vec<_>>()
         };
         assert!(read("first", true, &[1, 2]).is_empty());

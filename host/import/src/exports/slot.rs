@@ -18,7 +18,7 @@ use muster_core::model::instance::{
 use std::collections::BTreeMap;
 
 /// Time after its last heartbeat at which Nacos removes a copy. Nacos drops any client after 180 s.
-const COPY_TTL: Millis = Millis::from_secs(120);
+const EXPORT_TTL: Millis = Millis::from_secs(120);
 const RENEWAL_INTERVAL: Millis = Millis::from_secs(30);
 /// Time after which Nacos's lists show a write: twice its push delay.
 const LIST_LAG: Millis = Millis::from_secs(1);
@@ -51,7 +51,7 @@ pub(crate) enum Presence {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Listed {
     /// The copy that this cluster has made.
-    pub copy: Option<Instance>,
+    pub exported: Option<Instance>,
     /// Any other instance.
     pub real: Option<Instance>,
 }
@@ -88,13 +88,13 @@ pub(crate) struct Inspection {
 
 /// Returns the copy of `instance` for the cluster with the id `owner`.
 pub(super) fn exported_instance(instance: &Instance, owner: &str) -> Instance {
-    let mut copy = instance.clone();
-    let ttl = COPY_TTL.0.to_string();
+    let mut exported = instance.clone();
+    let ttl = EXPORT_TTL.0.to_string();
     // Nacos refuses an interval above the timeouts.
-    copy.metadata.remove(KEY_BEAT_INTERVAL);
+    exported.metadata.remove(KEY_BEAT_INTERVAL);
     let marks = [(KEY_COPY, owner), (KEY_BEAT_TIMEOUT, &ttl), (KEY_DELETE_TIMEOUT, &ttl)];
-    copy.metadata.extend(marks.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    copy
+    exported.metadata.extend(marks.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    exported
 }
 
 /// Returns whether consumers send an instance no requests.
@@ -176,7 +176,7 @@ impl Slot {
         if started < self.settles {
             return;
         }
-        self.written.take_if(|_| listed.copy.is_none());
+        self.written.take_if(|_| listed.exported.is_none());
         self.overrides.take_if(|_| listed.real.is_some());
         self.listed = listed;
         self.settles = started;
@@ -191,16 +191,19 @@ impl Slot {
 
     /// Returns whether Nacos lists the copy with other values than its provider has on Muster.
     fn shows_other_values(&self) -> bool {
-        let (Presence::Registered(wanted), Some(copy)) = (&self.presence, &self.listed.copy) else {
+        let (Presence::Registered(wanted), Some(exported)) = (&self.presence, &self.listed.exported) else {
             return false;
         };
-        copy.metadata.get(KEY_COPY).is_some_and(|owner| differ(copy, &exported_instance(wanted, owner)))
+        exported
+            .metadata
+            .get(KEY_COPY)
+            .is_some_and(|owner| differ(exported, &exported_instance(wanted, owner)))
     }
 
     /// Returns whether nothing is left to do.
     pub(super) fn is_unused(&self, now: Millis) -> bool {
         let is_absent = matches!(self.presence, Presence::Gone | Presence::Unknown);
-        is_absent && self.listed.copy.is_none() && now >= self.settles
+        is_absent && self.listed.exported.is_none() && now >= self.settles
     }
 
     /// Returns whether Nacos lacks an instance that Muster has.
@@ -210,8 +213,11 @@ impl Slot {
 
     /// Returns the provider that Nacos lists with the marks of its former copy, without them.
     pub(super) fn mislabelled(&self) -> Option<Instance> {
-        let mut provider =
-            self.listed.copy.clone().filter(|_| self.has_only_connection && self.listed.real.is_none())?;
+        let mut provider = self
+            .listed
+            .exported
+            .clone()
+            .filter(|_| self.has_only_connection && self.listed.real.is_none())?;
         provider
             .metadata
             .retain(|key, _| ![KEY_COPY, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT].contains(&key.as_str()));
@@ -220,30 +226,30 @@ impl Slot {
 
     /// Returns whether Nacos should be listing the copy with Muster's values by now, but was not seen to.
     pub(super) fn is_overdue(&self, now: Millis) -> bool {
-        let has_copy = matches!(self.presence, Presence::Registered(_)) && !self.has_only_connection;
-        has_copy && self.unconfirmed_since.is_some_and(|since| now.since(since) >= CONFIRMATION_TIME)
+        let has_export = matches!(self.presence, Presence::Registered(_)) && !self.has_only_connection;
+        has_export && self.unconfirmed_since.is_some_and(|since| now.since(since) >= CONFIRMATION_TIME)
     }
 
     /// Returns whether `write` ends a drain that an operator has made in Nacos.
     pub(super) fn is_drain_undone_by(&self, write: &Write) -> bool {
         matches!(write, Write::Repair(values) if !is_drained(values))
-            && self.listed.copy.as_ref().is_some_and(is_drained)
+            && self.listed.exported.as_ref().is_some_and(is_drained)
             && !self.overrides.as_ref().is_some_and(is_drained)
     }
 
     /// Returns whether the operators' values in Nacos hide those of `wanted`.
-    fn needs_repair(&self, copy: &Instance, wanted: &Instance, now: Millis) -> bool {
+    fn needs_repair(&self, exported: &Instance, wanted: &Instance, now: Millis) -> bool {
         let is_read_back = self.read_at >= self.read_back_at && self.written.as_ref() == Some(wanted);
         // A registration would not show through the link's own overrides, so these change first.
         let has_old_overrides = self.overrides.as_ref().is_some_and(|own| !has_same_share(own, wanted));
         let may_try = self.repaired.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL);
-        may_try && differ(copy, wanted) && (is_read_back || has_old_overrides)
+        may_try && differ(exported, wanted) && (is_read_back || has_old_overrides)
     }
 
     /// Returns whether the listed `copy` must be registered again.
-    fn is_outdated(&self, copy: &Instance, wanted: &Instance, now: Millis) -> bool {
-        let has_changed = self.written.as_ref().unwrap_or(copy) != wanted;
-        let has_wrong_health = copy.healthy != wanted.healthy;
+    fn is_outdated(&self, exported: &Instance, wanted: &Instance, now: Millis) -> bool {
+        let has_changed = self.written.as_ref().unwrap_or(exported) != wanted;
+        let has_wrong_health = exported.healthy != wanted.healthy;
         // A heartbeat would make an unhealthy copy healthy, so a registration renews it.
         let needs_renewal = !wanted.healthy && now >= self.renew_at;
         has_changed || has_wrong_health || needs_renewal
@@ -251,7 +257,7 @@ impl Slot {
 
     /// Returns whether the last list of Nacos suggests a write, which an inspection must confirm.
     fn may_need_write(&self, owner: &str, now: Millis) -> bool {
-        match (&self.presence, &self.listed.copy, &self.listed.real) {
+        match (&self.presence, &self.listed.exported, &self.listed.real) {
             // The copy duplicates a provider, or has outlived its own.
             (_, Some(_), Some(_)) | (Presence::Departed | Presence::Gone, Some(_), None) => true,
             // The copy is missing.
@@ -262,12 +268,12 @@ impl Slot {
                 let is_silent_in_nacos = wanted.healthy && !real.healthy;
                 has_just_arrived || is_silent_in_nacos
             }
-            (Presence::Registered(wanted), Some(copy), None) => {
+            (Presence::Registered(wanted), Some(exported), None) => {
                 let wanted = exported_instance(wanted, owner);
                 let awaits_read_back = self.unconfirmed_since.is_some() && self.read_at < self.read_back_at;
                 awaits_read_back
-                    || self.is_outdated(copy, &wanted, now)
-                    || self.needs_repair(copy, &wanted, now)
+                    || self.is_outdated(exported, &wanted, now)
+                    || self.needs_repair(exported, &wanted, now)
             }
             // After a start of Muster, the provider of a copy may still reconnect.
             (Presence::Unknown, Some(_), None) | (_, None, _) => false,
@@ -283,7 +289,7 @@ impl Slot {
     }
 
     pub(super) fn due_beat(&self, now: Millis) -> Option<Instance> {
-        self.listed.copy.as_ref().filter(|copy| copy.healthy && now >= self.renew_at).cloned()
+        self.listed.exported.as_ref().filter(|exported| exported.healthy && now >= self.renew_at).cloned()
     }
 
     /// Returns the instance to send a heartbeat for after a failed inspection, since an earlier link may have
@@ -300,18 +306,18 @@ impl Slot {
         self.failure = None;
         let Publishers { has_connection, has_http, http_updated } = publishers.unwrap_or_default();
         self.has_only_connection = has_connection && !has_http;
-        let has_copy = self.listed.copy.is_some() && !self.has_only_connection;
-        let is_watched = has_copy || now.since(self.arrived) < HANDOVER_TIME;
+        let has_export = self.listed.exported.is_some() && !self.has_only_connection;
+        let is_watched = has_export || now.since(self.arrived) < HANDOVER_TIME;
         self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
         let activity = self.activity.filter(|(known, _)| *known == http_updated);
         let pause = now.since(self.activity.insert(activity.unwrap_or((http_updated, finished))).1);
         let had_connection = std::mem::replace(&mut self.had_connection, has_connection);
         let has_provider = has_connection || self.listed.real.is_some();
-        match (&self.presence, &self.listed.copy, &self.listed.real) {
+        match (&self.presence, &self.listed.exported, &self.listed.real) {
             // Copies are registered over HTTP, so the listed instance is the provider, whatever its marks.
             _ if self.has_only_connection => None,
             // A provider that is registered in Nacos itself needs no copy.
-            (_, Some(copy), _) if has_provider => Some(Write::Remove(copy.clone())),
+            (_, Some(exported), _) if has_provider => Some(Write::Remove(exported.clone())),
             _ if has_connection => None,
             (Presence::Registered(wanted), None, None) => {
                 // A copy would overwrite an HTTP registration that the list does not show yet.
@@ -323,28 +329,28 @@ impl Slot {
                 let is_silent = !real.healthy || (http_updated.is_some() && pause >= limit);
                 let has_left = if has_http {
                     // The copy of another cluster has few heartbeats, so its silence means nothing.
-                    let is_foreign_copy = real.metadata.contains_key(KEY_COPY);
-                    is_silent && wanted.healthy && !is_foreign_copy
+                    let is_foreign_export = real.metadata.contains_key(KEY_COPY);
+                    is_silent && wanted.healthy && !is_foreign_export
                 } else {
                     had_connection
                 };
                 has_left.then(|| Write::Export(exported_instance(wanted, owner)))
             }
             (Presence::Departed | Presence::Unknown, ..) | (Presence::Gone, None, _) => None,
-            (Presence::Gone, Some(copy), _) => {
+            (Presence::Gone, Some(exported), _) => {
                 let must_wait = wait_for_pause(&mut self.waiting_since, pause, now);
-                (!must_wait).then(|| Write::Remove(copy.clone()))
+                (!must_wait).then(|| Write::Remove(exported.clone()))
             }
-            (Presence::Registered(wanted), Some(copy), _) => {
+            (Presence::Registered(wanted), Some(exported), _) => {
                 // The link sends no heartbeats for an unhealthy copy, so only its provider can revive it.
                 let was_revived =
-                    copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
+                    exported.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
                 let marked = exported_instance(wanted, owner);
                 let write = if was_revived && !wanted.healthy {
                     Write::Release(Instance { healthy: true, ..wanted.clone() })
-                } else if self.needs_repair(copy, &marked, now) {
+                } else if self.needs_repair(exported, &marked, now) {
                     Write::Repair(Instance { metadata: BTreeMap::new(), ..marked })
-                } else if self.is_outdated(copy, &marked, now) {
+                } else if self.is_outdated(exported, &marked, now) {
                     Write::Export(marked)
                 } else {
                     self.waiting_since = None;
@@ -374,19 +380,20 @@ impl Slot {
                 self.overrides = Some(overrides);
             }
             Write::Beat(_) if exists => return,
-            Write::Export(copy) => {
+            Write::Export(exported) => {
                 // A list that lags lacks a new copy altogether.
-                self.read_back_at = now + if self.listed.copy.is_some() { READ_BACK_DELAY } else { LIST_LAG };
+                self.read_back_at =
+                    now + if self.listed.exported.is_some() { READ_BACK_DELAY } else { LIST_LAG };
                 self.unconfirmed_since.get_or_insert(now);
                 self.repaired = None;
-                self.listed = Listed { copy: Some(copy.clone()), real: None };
-                self.written = Some(copy);
+                self.listed = Listed { exported: Some(exported.clone()), real: None };
+                self.written = Some(exported);
                 self.has_only_connection = false;
             }
             Write::Release(real) => {
-                (self.listed, self.written) = (Listed { copy: None, real: Some(real) }, None)
+                (self.listed, self.written) = (Listed { exported: None, real: Some(real) }, None)
             }
-            Write::Remove(_) | Write::Beat(_) => (self.listed.copy, self.written) = (None, None),
+            Write::Remove(_) | Write::Beat(_) => (self.listed.exported, self.written) = (None, None),
         }
         self.settles = now + LIST_LAG;
         self.waiting_since = None;
@@ -426,15 +433,15 @@ mod tests {
         }
     }
 
-    fn copy(healthy: bool) -> Instance {
+    fn exported(healthy: bool) -> Instance {
         exported_instance(&real(healthy), OWNER)
     }
 
     fn listing(instance: Instance) -> Listed {
         if instance.metadata.contains_key(KEY_COPY) {
-            Listed { copy: Some(instance), real: None }
+            Listed { exported: Some(instance), real: None }
         } else {
-            Listed { copy: None, real: Some(instance) }
+            Listed { exported: None, real: Some(instance) }
         }
     }
 
@@ -443,13 +450,13 @@ mod tests {
     }
 
     fn repair(enabled: bool, weight: f64) -> Option<Write> {
-        Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..copy(true) }))
+        Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..exported(true) }))
     }
 
     /// Lets Nacos list the copy with these values for 10 s from `start`, and makes the due inspections.
     /// Returns the writes with their seconds, until the first repair.
     fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Vec<(u64, Option<Write>)> {
-        let listed = listing(Instance { enabled, weight, ..copy(true) });
+        let listed = listing(Instance { enabled, weight, ..exported(true) });
         let mut writes = Vec::new();
         for second in start..start + 10 {
             let now = Millis::from_secs(second);
@@ -468,11 +475,11 @@ mod tests {
     }
 
     fn rewrite(enabled: bool, weight: f64) -> Option<Write> {
-        Some(Write::Export(Instance { enabled, weight, ..copy(true) }))
+        Some(Write::Export(Instance { enabled, weight, ..exported(true) }))
     }
 
     /// Returns a slot whose copy was registered at second 0.
-    fn copied() -> Slot {
+    fn exported_slot() -> Slot {
         let mut slot = slot(registered(true, 2.0), Listed::default());
         inspect(&mut slot, 0, Listed::default(), NOBODY);
         slot
@@ -492,23 +499,23 @@ mod tests {
     }
 
     #[test]
-    fn copy_is_written_once_renewed_rarely_and_restored_when_nacos_loses_it() {
+    fn export_is_written_once_renewed_rarely_and_restored_when_nacos_loses_it() {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
-        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(copy(true))));
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(exported(true))));
         slot.set_listed(Listed::default(), Millis(400));
         assert!(!slot.is_missing(), "a reading that lacks the write is ignored");
-        assert_eq!(inspect(&mut slot, 1, listing(copy(true)), http(1)), None);
+        assert_eq!(inspect(&mut slot, 1, listing(exported(true)), http(1)), None);
         assert_eq!(slot.need(OWNER, Millis(29_999)), None);
-        assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(copy(true))));
-        slot.record(Write::Beat(copy(true)), false, Millis(30_000));
-        assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Export(copy(true))));
+        assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(exported(true))));
+        slot.record(Write::Beat(exported(true)), false, Millis(30_000));
+        assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Export(exported(true))));
     }
 
     #[test]
     fn values_of_operators_in_nacos_are_replaced_whenever_they_were_set() {
         for (enabled, weight, is_drain) in [(false, 2.0, true), (true, 0.0, true), (true, 7.0, false)] {
-            let mut slot = copied();
-            slot.set_listed(listing(Instance { enabled, weight, ..copy(true) }), Millis(1_000));
+            let mut slot = exported_slot();
+            slot.set_listed(listing(Instance { enabled, weight, ..exported(true) }), Millis(1_000));
             assert_eq!(slot.is_drain_undone_by(&repair(true, 2.0).unwrap()), is_drain);
             assert_eq!(show(&mut slot, 1, enabled, weight), [(2, repair(true, 2.0))]);
             assert_eq!(show(&mut slot, 3, true, 2.0), []);
@@ -517,14 +524,14 @@ mod tests {
     }
 
     #[test]
-    fn adopted_copy_gets_musters_values() {
+    fn adopted_export_gets_musters_values() {
         let mut slot = slot(registered(true, 2.0), Listed::default());
         assert_eq!(show(&mut slot, 0, false, 2.0), [(1, rewrite(true, 2.0)), (3, repair(true, 2.0))]);
     }
 
     #[test]
     fn change_on_muster_replaces_overrides_at_once_if_they_are_known() {
-        let mut slot = copied();
+        let mut slot = exported_slot();
         assert_eq!(show(&mut slot, 1, true, 2.0), []);
         slot.set_presence(registered(false, 2.0), Millis(20_000));
         assert_eq!(show(&mut slot, 20, true, 2.0), [(21, rewrite(false, 2.0)), (23, repair(false, 2.0))]);
@@ -537,7 +544,7 @@ mod tests {
 
     #[test]
     fn repair_without_effect_is_overdue_and_leaves_time_for_heartbeats() {
-        let mut slot = copied();
+        let mut slot = exported_slot();
         assert_eq!(show(&mut slot, 1, false, 2.0), [(2, repair(true, 2.0))]);
         assert_eq!(show(&mut slot, 3, false, 2.0), []);
         assert!(slot.is_overdue(Millis(13_000)));
@@ -548,11 +555,11 @@ mod tests {
     }
 
     #[test]
-    fn existing_copy_is_adopted_and_kept_while_muster_does_not_know() {
+    fn existing_export_is_adopted_and_kept_while_muster_does_not_know() {
         for presence in [Presence::Registered(real(true)), Presence::Unknown] {
             assert_eq!(
-                slot(presence, listing(copy(true))).need(OWNER, Millis(0)),
-                Some(Need::Beat(copy(true)))
+                slot(presence, listing(exported(true))).need(OWNER, Millis(0)),
+                Some(Need::Beat(exported(true)))
             );
         }
     }
@@ -568,39 +575,45 @@ mod tests {
     }
 
     #[test]
-    fn copy_takes_turns_with_a_connection() {
+    fn export_takes_turns_with_a_connection() {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
         assert_eq!(inspect(&mut slot, 0, listing(real(true)), CONNECTION), None);
         // The list lags behind the clients, in both directions.
-        assert_eq!(inspect(&mut slot, 1, listing(real(true)), NOBODY), Some(Write::Export(copy(true))));
+        assert_eq!(inspect(&mut slot, 1, listing(real(true)), NOBODY), Some(Write::Export(exported(true))));
         slot.set_presence(Presence::Departed, Millis(5_000));
-        assert_eq!(inspect(&mut slot, 5, listing(copy(true)), http(1)), None);
-        assert_eq!(inspect(&mut slot, 9, listing(copy(true)), http(1)), None);
+        assert_eq!(inspect(&mut slot, 5, listing(exported(true)), http(1)), None);
+        assert_eq!(inspect(&mut slot, 9, listing(exported(true)), http(1)), None);
         let both = Publishers { has_connection: true, ..http(1) };
-        assert_eq!(inspect(&mut slot, 10, listing(copy(true)), both), Some(Write::Remove(copy(true))));
+        assert_eq!(
+            inspect(&mut slot, 10, listing(exported(true)), both),
+            Some(Write::Remove(exported(true)))
+        );
     }
 
     #[test]
-    fn provider_that_has_the_mark_of_its_edited_copy_is_recognized() {
-        let mut slot = slot(Presence::Gone, listing(copy(true)));
+    fn provider_that_has_the_mark_of_its_edited_export_is_recognized() {
+        let mut slot = slot(Presence::Gone, listing(exported(true)));
         assert_eq!(slot.mislabelled(), None);
-        assert_eq!(inspect(&mut slot, 60, listing(copy(true)), CONNECTION), None);
+        assert_eq!(inspect(&mut slot, 60, listing(exported(true)), CONNECTION), None);
         assert_eq!((slot.mislabelled(), slot.need(OWNER, Millis(61_000))), (Some(real(true)), None));
         slot.set_listed(Listed::default(), Millis(62_000));
         assert!(slot.mislabelled().is_none() && slot.is_unused(Millis(62_000)));
     }
 
     #[test]
-    fn removal_spares_an_http_provider_that_has_replaced_the_copy() {
-        let mut moved = slot(Presence::Gone, listing(copy(true)));
-        assert_eq!(inspect(&mut moved, 0, listing(copy(true)), http(1)), None);
-        assert_eq!(inspect(&mut moved, 1, listing(copy(true)), http(2)), None);
+    fn removal_spares_an_http_provider_that_has_replaced_the_export() {
+        let mut moved = slot(Presence::Gone, listing(exported(true)));
+        assert_eq!(inspect(&mut moved, 0, listing(exported(true)), http(1)), None);
+        assert_eq!(inspect(&mut moved, 1, listing(exported(true)), http(2)), None);
         assert_eq!(inspect(&mut moved, 2, listing(real(true)), http(2)), None);
         assert!(moved.is_unused(Millis(2_000)));
 
-        let mut stopped = slot(Presence::Gone, listing(copy(true)));
-        assert_eq!(inspect(&mut stopped, 0, listing(copy(true)), http(1)), None);
-        assert_eq!(inspect(&mut stopped, 1, listing(copy(true)), http(1)), Some(Write::Remove(copy(true))));
+        let mut stopped = slot(Presence::Gone, listing(exported(true)));
+        assert_eq!(inspect(&mut stopped, 0, listing(exported(true)), http(1)), None);
+        assert_eq!(
+            inspect(&mut stopped, 1, listing(exported(true)), http(1)),
+            Some(Write::Remove(exported(true)))
+        );
     }
 
     #[test]
@@ -610,17 +623,23 @@ mod tests {
         for (second, updated) in [(5, 2), (10, 3), (17, 3)] {
             assert_eq!(inspect(&mut slot, second, listing(real(true)), http(updated)), None);
         }
-        assert_eq!(inspect(&mut slot, 18, listing(real(true)), http(3)), Some(Write::Export(copy(true))));
+        assert_eq!(inspect(&mut slot, 18, listing(real(true)), http(3)), Some(Write::Export(exported(true))));
     }
 
     #[test]
-    fn unhealthy_copy_gets_no_heartbeat_and_is_released_to_a_provider_that_sends_one() {
+    fn unhealthy_export_gets_no_heartbeat_and_is_released_to_a_provider_that_sends_one() {
         let mut slot = slot(Presence::Registered(real(false)), Listed::default());
-        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(copy(false))));
-        assert_eq!(inspect(&mut slot, 30, listing(copy(false)), http(1)), None);
-        assert_eq!(inspect(&mut slot, 31, listing(copy(false)), http(1)), Some(Write::Export(copy(false))));
-        slot.set_listed(listing(copy(true)), Millis(35_000));
-        assert_eq!(inspect(&mut slot, 35, listing(copy(true)), http(2)), None);
-        assert_eq!(inspect(&mut slot, 36, listing(copy(true)), http(2)), Some(Write::Release(real(true))));
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Export(exported(false))));
+        assert_eq!(inspect(&mut slot, 30, listing(exported(false)), http(1)), None);
+        assert_eq!(
+            inspect(&mut slot, 31, listing(exported(false)), http(1)),
+            Some(Write::Export(exported(false)))
+        );
+        slot.set_listed(listing(exported(true)), Millis(35_000));
+        assert_eq!(inspect(&mut slot, 35, listing(exported(true)), http(2)), None);
+        assert_eq!(
+            inspect(&mut slot, 36, listing(exported(true)), http(2)),
+            Some(Write::Release(real(true)))
+        );
     }
 }

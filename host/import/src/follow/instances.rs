@@ -28,7 +28,7 @@ const FIRST_ROUND_STEPS: usize = 50;
 
 /// The state that the rounds of [`Lane::Services`] share with the steps.
 pub(super) struct InstanceLink {
-    copies: RefCell<ExportedInstances>,
+    exports: RefCell<ExportedInstances>,
     start: Instant,
     /// The outcome of the last reading of Muster.
     reading: RefCell<Option<Result<(), String>>>,
@@ -37,7 +37,7 @@ pub(super) struct InstanceLink {
 impl InstanceLink {
     pub(super) fn new(cluster_id: String) -> Self {
         Self {
-            copies: ExportedInstances::new(cluster_id).into(),
+            exports: ExportedInstances::new(cluster_id).into(),
             start: Instant::now(),
             reading: None.into(),
         }
@@ -54,20 +54,20 @@ impl InstanceLink {
         bases: Option<&ServiceBases>,
         started: Millis,
     ) -> Vec<Instance> {
-        let mut copies = self.copies.borrow_mut();
-        copies.take_listing(cache.instances(), |name| cache.is_unreadable(name), bases, started);
-        copies.mislabelled()
+        let mut exports = self.exports.borrow_mut();
+        exports.take_listing(cache.instances(), |name| cache.is_unreadable(name), bases, started);
+        exports.mislabelled()
     }
 
     pub(super) fn is_registered(&self, instance: &Instance) -> bool {
-        self.copies.borrow().is_registered(instance)
+        self.exports.borrow().is_registered(instance)
     }
 
     fn is_behind(&self) -> bool {
         self.reading
             .borrow()
             .as_ref()
-            .is_none_or(|reading| reading.is_ok() && self.copies.borrow().pending() > 0)
+            .is_none_or(|reading| reading.is_ok() && self.exports.borrow().pending() > 0)
     }
 }
 
@@ -78,9 +78,9 @@ impl NacosLink<'_> {
         for _ in (0..FIRST_ROUND_STEPS).take_while(|_| is_first && link.is_behind()) {
             sleep(STEP_PAUSE).await;
         }
-        let copies = link.copies.borrow();
-        copies.failures(link.now()).into_iter().for_each(|failure| self.leave_out(Lane::Services, failure));
-        copies.differences().into_iter().for_each(|item| self.list_difference(Lane::Services, item));
+        let exports = link.exports.borrow();
+        exports.failures(link.now()).into_iter().for_each(|failure| self.leave_out(Lane::Services, failure));
+        exports.differences().into_iter().for_each(|item| self.list_difference(Lane::Services, item));
         match &*link.reading.borrow() {
             Some(Err(reason)) => Err(Failure::failed(reason)),
             _ if is_first && link.is_behind() => {
@@ -92,14 +92,14 @@ impl NacosLink<'_> {
 
     /// Runs until the source's address leads to the target. While Muster cannot be read, the copies stay as
     /// they are.
-    pub(super) async fn copy_instances(&self, link: &InstanceLink) {
+    pub(super) async fn export_instances(&self, link: &InstanceLink) {
         let mut position = None;
         for step in 0_u64.. {
             let (run, revision) = position.take().filter(|_| !step.is_multiple_of(FULL_READ_CYCLE)).unzip();
             match self.server.call(&ListRegistrations { run, revision }).await {
                 Ok(list) => {
                     position = Some((list.data.run.clone(), list.data.revision));
-                    link.copies.borrow_mut().take_registrations(list.data, &self.selection, link.now());
+                    link.exports.borrow_mut().take_registrations(list.data, &self.selection, link.now());
                     link.reading.replace(Some(Ok(())));
                     if matches!(self.write_exports(link).await, Err(Stop::Repointed)) {
                         return;
@@ -107,10 +107,10 @@ impl NacosLink<'_> {
                 }
                 Err(failure) => {
                     link.reading.replace(Some(Err(failure.to_string())));
-                    let beat = |(service, address, copy): (&ServiceName, &Address, Instance)| {
-                        (service.clone(), address.clone(), Write::Beat(copy))
+                    let beat = |(service, address, exported): (&ServiceName, &Address, Instance)| {
+                        (service.clone(), address.clone(), Write::Beat(exported))
                     };
-                    let beats = link.copies.borrow().beats(link.now()).map(beat).collect();
+                    let beats = link.exports.borrow().beats(link.now()).map(beat).collect();
                     self.send_beats(link, beats).await;
                 }
             }
@@ -122,14 +122,14 @@ impl NacosLink<'_> {
         let mut inspections = BTreeMap::<_, Vec<_>>::new();
         let mut count = 0;
         let mut writes = Vec::new();
-        for (service, address, need) in link.copies.borrow().needs(link.now()) {
+        for (service, address, need) in link.exports.borrow().needs(link.now()) {
             match need {
                 Need::Inspection if count < MAX_INSPECTIONS => {
                     count += 1;
                     inspections.entry(service.clone()).or_default().push(address.clone());
                 }
-                Need::Beat(copy) if writes.len() < MAX_BEATS => {
-                    writes.push((service.clone(), address.clone(), Write::Beat(copy)));
+                Need::Beat(exported) if writes.len() < MAX_BEATS => {
+                    writes.push((service.clone(), address.clone(), Write::Beat(exported)));
                 }
                 Need::Inspection | Need::Beat(_) => {}
             }
@@ -154,7 +154,7 @@ impl NacosLink<'_> {
     async fn inspect(&self, link: &InstanceLink, service: &ServiceName, addresses: &[Address]) {
         let started = link.now();
         let listed = self.source.instances(service).await;
-        let mut listed = listed.map(|instances| link.copies.borrow().by_address(&instances));
+        let mut listed = listed.map(|instances| link.exports.borrow().by_address(&instances));
         let mut unread = Vec::new();
         for address in addresses {
             let read = match &mut listed {
@@ -167,14 +167,14 @@ impl NacosLink<'_> {
             match read {
                 Ok((listed, publishers)) => {
                     let inspection = Inspection { started, listed, publishers, finished: link.now() };
-                    let write = link.copies.borrow_mut().decide(service, address, inspection);
+                    let write = link.exports.borrow_mut().decide(service, address, inspection);
                     if let Some(write) = write {
                         self.write_export(link, service, address, write).await;
                     }
                 }
                 Err(error) => {
-                    link.copies.borrow_mut().record(service, address, Err(error.to_string()), link.now());
-                    unread.extend(link.copies.borrow().blind_beat(service, address));
+                    link.exports.borrow_mut().record(service, address, Err(error.to_string()), link.now());
+                    unread.extend(link.exports.borrow().blind_beat(service, address));
                 }
             }
         }
@@ -194,17 +194,17 @@ impl NacosLink<'_> {
             Write::Export(instance) | Write::Release(instance) => {
                 self.source.register(instance).await.map(|()| true)
             }
-            Write::Repair(copy) => self.source.replace_overrides(copy).await.map(|()| true),
-            Write::Remove(copy) => self.source.deregister(copy).await.map(|()| true),
-            Write::Beat(copy) => self.source.beat(copy).await,
+            Write::Repair(exported) => self.source.replace_overrides(exported).await.map(|()| true),
+            Write::Remove(exported) => self.source.deregister(exported).await.map(|()| true),
+            Write::Beat(exported) => self.source.beat(exported).await,
         };
-        if exists.is_ok() && link.copies.borrow().is_drain_undone_by(service, address, &write) {
+        if exists.is_ok() && link.exports.borrow().is_drain_undone_by(service, address, &write) {
             self.count_change(&format!(
                 "undid the drain of {} in Nacos: it is registered on Muster, so drain it there",
                 describe(service, address)
             ));
         }
         let outcome = exists.map(|exists| (write, exists)).map_err(|error| error.to_string());
-        link.copies.borrow_mut().record(service, address, outcome, link.now());
+        link.exports.borrow_mut().record(service, address, outcome, link.now());
     }
 }

@@ -63,7 +63,7 @@ impl NacosLink<'_> {
         match &link {
             Some(link) => tokio::select! {
                 outcome = rounds => outcome,
-                () = self.copy_instances(link) => Ok(()),
+                () = self.export_instances(link) => Ok(()),
             },
             None => rounds.await,
         }
@@ -100,7 +100,7 @@ impl NacosLink<'_> {
         let lacks_history = refill.lacks_history;
         for name in services.0.keys().filter(|_| lacks_history).chain(cache.unreadable_services()) {
             if !refill.knows(name) {
-                refill.restore(name.clone(), seeds::read_copied(self.server, name).await?);
+                refill.restore(name.clone(), seeds::read_imported(self.server, name).await?);
             }
         }
         for namespace in cache.unreadable_namespaces().filter(|_| *rounds == 0 || lacks_history) {
@@ -128,9 +128,9 @@ impl NacosLink<'_> {
         let mut names = seeds::list_services(self.server, namespace).await?;
         names.retain(|name| !refill.knows(name));
         for name in names {
-            let copied = seeds::read_copied(self.server, &name).await?;
-            if !copied.is_empty() {
-                refill.restore(name, copied);
+            let imported = seeds::read_imported(self.server, &name).await?;
+            if !imported.is_empty() {
+                refill.restore(name, imported);
             }
         }
         Ok(())

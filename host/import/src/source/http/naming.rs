@@ -23,14 +23,14 @@ pub(super) struct ServiceDetail {
     pub(super) service: Service,
     pub(super) instances: Vec<Instance>,
     /// The instances that a two-way link has copied to the server. They are never imported.
-    pub(super) copies: Vec<Instance>,
+    pub(super) exported: Vec<Instance>,
     pub(super) notices: Vec<NoticeKind>,
 }
 
 impl ServiceDetail {
     /// Sets whether the service is ephemeral, if its instances tell.
     pub(super) fn derive_kind(&mut self) {
-        if !self.instances.is_empty() || !self.copies.is_empty() {
+        if !self.instances.is_empty() || !self.exported.is_empty() {
             self.service.ephemeral = Some(self.instances.iter().all(|instance| instance.ephemeral));
         }
     }
@@ -90,7 +90,7 @@ fn service(name: &ServiceName, detail: &Value) -> Option<ServiceDetail> {
         selector: selector.unwrap_or_default(),
         clusters,
     };
-    Some(ServiceDetail { service, instances: Vec::new(), copies: Vec::new(), notices })
+    Some(ServiceDetail { service, instances: Vec::new(), exported: Vec::new(), notices })
 }
 
 /// Reads a service of an overview, which does not say whether its instances are ephemeral.
@@ -244,7 +244,7 @@ impl Api {
             })?;
             for instance in instances {
                 let is_exported = instance.ephemeral && instance.metadata.contains_key(KEY_COPY);
-                if is_exported { &mut detail.copies } else { &mut detail.instances }.push(instance);
+                if is_exported { &mut detail.exported } else { &mut detail.instances }.push(instance);
             }
         }
         detail.derive_kind();

@@ -31,7 +31,7 @@ impl Server {
     /// Returns an error if a request fails.
     pub async fn instances(&self, service: &ServiceName) -> Result<Vec<Instance>, Error> {
         let detail = self.0.service(service).await?;
-        Ok(detail.map(|detail| [detail.instances, detail.copies].concat()).unwrap_or_default())
+        Ok(detail.map(|detail| [detail.instances, detail.exported].concat()).unwrap_or_default())
     }
 
     /// Returns who has registered an address, or `None` if the server does not say.

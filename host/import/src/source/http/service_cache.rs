@@ -53,7 +53,7 @@ fn is_current(detail: &ServiceDetail, overview: &[Instance]) -> bool {
         all.sort_unstable();
         all
     }
-    let [known, listed] = [[&detail.instances[..], &detail.copies], [overview, &[]]];
+    let [known, listed] = [[&detail.instances[..], &detail.exported], [overview, &[]]];
     sorted(known.into_iter().flatten()) == sorted(listed.into_iter().flatten())
 }
 
@@ -230,6 +230,6 @@ impl ServiceCache {
     /// Returns the instances of each service, including the marked copies.
     pub fn instances(&self) -> impl Iterator<Item = (&ServiceName, Vec<&Instance>)> {
         let all = self.readable();
-        all.map(|(name, (_, detail))| (name, detail.instances.iter().chain(&detail.copies).collect()))
+        all.map(|(name, (_, detail))| (name, detail.instances.iter().chain(&detail.exported).collect()))
     }
 }

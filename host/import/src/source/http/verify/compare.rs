@@ -4,7 +4,7 @@ use super::side::Host;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The metadata key that marks the copy of an instance that is registered with the other side.
-const COPY_MARK: &str = "muster.copy";
+const EXPORT_MARK: &str = "muster.copy";
 /// Nacos's own metadata keys. A copy has other heartbeat timeouts than its original.
 const RESERVED_PREFIX: &str = "preserved.";
 /// Data IDs with this prefix are passed to an encryption plugin.
@@ -68,8 +68,8 @@ fn field<T: std::fmt::Display + PartialEq>(field: &str, source: T, target: T) ->
 fn fields(source: &Host, target: &Host) -> impl Iterator<Item = String> {
     let theirs = &source.metadata;
     let ours = &target.metadata;
-    let is_exported = theirs.contains_key(COPY_MARK) || ours.contains_key(COPY_MARK);
-    let is_ignored = |key: &str| is_exported && (key == COPY_MARK || key.starts_with(RESERVED_PREFIX));
+    let is_exported = theirs.contains_key(EXPORT_MARK) || ours.contains_key(EXPORT_MARK);
+    let is_ignored = |key: &str| is_exported && (key == EXPORT_MARK || key.starts_with(RESERVED_PREFIX));
     let keys = theirs.keys().chain(ours.keys()).map(String::as_str);
     let keys: BTreeSet<_> =
         keys.filter(|key| !is_ignored(key) && theirs.get(*key) != ours.get(*key)).collect();
