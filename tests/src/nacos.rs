@@ -303,7 +303,7 @@ impl State {
                     .and_then(|backend| backend.try_send(&Request::new(method, target).form(body)).ok());
                 return reply.map_or((503, String::new()), |reply| (reply.status, reply.body));
             }
-            // The plan's test of whether Nacos takes copies.
+            // The plan's test of whether Nacos takes exported instances.
             ("PUT", _) if path == "/v1/ns/instance/beat" => return (200, r#"{"code":20404}"#.into()),
             ("GET", Some(_)) if !is_valid => recording.denied,
             ("GET", Some((.., id))) => id,

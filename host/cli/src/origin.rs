@@ -29,7 +29,7 @@ pub(crate) fn describe(origin: Option<&InstanceOrigin>) -> String {
 }
 
 /// Explains why enabling or disabling `instance` here does not reach all consumers: overrides never go to the
-/// source of a copied instance. Returns `None` for any other instance, and if the source already has that
+/// source of an imported instance. Returns `None` for any other instance, and if the source already has that
 /// flag.
 pub(crate) fn unreached_source(instance: &InstanceState, enabled: bool) -> Option<String> {
     let source = source(instance.origin.as_ref())?;

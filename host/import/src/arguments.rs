@@ -115,7 +115,7 @@ pub struct ImportArgs {
 fn interval(text: &str) -> Result<Duration, String> {
     let interval = muster_command::arguments::deadline(text)?;
     if interval > Duration::from_secs(30) {
-        Err("at most 30s, or copied instances would expire".into())
+        Err("at most 30s, or imported instances would expire".into())
     } else {
         Ok(interval)
     }

@@ -285,7 +285,7 @@ fn link_fault(migration: &Migration, summary: &MigrationSummary) -> Option<Strin
     }
 }
 
-/// Returns why the link does not copy one of `instances`, in as much detail as the caller may read.
+/// Returns why the link does not export one of `instances`, in as much detail as the caller may read.
 async fn fault_in(
     server: &NodeClient,
     instances: &[(ServiceKey, String)],
@@ -363,7 +363,7 @@ async fn wait_for_export(
 /// migration links them.
 ///
 /// # Errors
-/// Fails if the link is stopped, failing or behind, or if Nacos refuses a copy.
+/// Fails if the link is stopped, failing or behind, or if Nacos refuses an exported instance.
 pub async fn ensure_link_copies(
     server: &NodeClient,
     instances: &[(ServiceKey, String)],

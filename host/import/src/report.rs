@@ -109,9 +109,9 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         }
         "copied-to-source" => "these instances of Muster will be registered in Nacos",
         "long-metadata" => {
-            "with the marks of a copy, these instances have more than the 1,024 characters of metadata that \
-             Nacos 2.3 and later take by default. Shorten it, or consumers on Nacos lose them once they are \
-             on Muster"
+            "when exported to Nacos with the link's marks, these instances have more than the 1,024 \
+             characters of metadata that Nacos 2.3 and later take by default. Shorten it, or consumers on \
+             Nacos lose them once they are on Muster"
         }
         "persistent-here" => "these persistent instances are not copied to Nacos: register them there too",
         "ephemeral-settings" => {

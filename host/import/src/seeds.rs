@@ -1,4 +1,4 @@
-//! Sends the source's ephemeral instances to the node, which lists them as copied.
+//! Sends the source's ephemeral instances to the node, which lists them as imported instances.
 
 use super::services::{self, SourceServices};
 use super::target::is_bad_request;
@@ -42,7 +42,7 @@ fn seed(instance: &Instance) -> SeededInstance {
     }
 }
 
-/// Returns the services of a namespace in which the node may have copied instances.
+/// Returns the services of a namespace in which the node may have imported instances.
 pub(super) async fn list_services(server: &NodeClient, namespace: &str) -> Result<Vec<ServiceName>, Failure> {
     let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), ..Default::default() };
     let services = server.call(&request).await?.data.services;
@@ -54,7 +54,7 @@ pub(super) async fn list_services(server: &NodeClient, namespace: &str) -> Resul
     Ok(services.into_iter().filter(|service| service.ephemeral).map(name).collect())
 }
 
-/// Returns the copied instances that the node lists for `service`, as the source had them.
+/// Returns the imported instances that the node lists for `service`, as the source had them.
 pub(super) async fn read_imported(
     server: &NodeClient,
     service: &ServiceName,
@@ -128,7 +128,7 @@ impl Seeder {
         for (name, (_, instances)) in &source.0 {
             let ephemeral: Vec<_> = instances.iter().filter(|one| one.ephemeral).collect();
             seeded.extend((!ephemeral.is_empty()).then(|| (name.clone(), false)));
-            // In a two-way link, the node must also know the services of which the source has only copies.
+            // In a two-way link, the node must also know the services of which the source has only exports.
             if !ephemeral.is_empty() || self.seeded.contains_key(name) || self.two_way_grace.is_some() {
                 lists.insert(name, ephemeral);
             }

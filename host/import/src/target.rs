@@ -23,7 +23,7 @@ const MAX_BATCH_BYTES: u64 = 2 << 20;
 /// A batch may need hundreds of commits.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(660);
 
-/// A server of the source that hangs must not delay a link's restart until its copies expire.
+/// A server of the source that hangs must not delay a link's restart until its exported instances expire.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The write mode of a batch.

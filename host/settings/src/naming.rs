@@ -26,7 +26,7 @@ pub struct NamingSettings {
     pub reconnect_grace: Duration,
     /// The time for which a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Duration,
-    /// The time for which copied instances stay listed during a migration while their source is silent.
+    /// The time for which imported instances stay listed during a migration while their source is silent.
     pub source_grace: Duration,
     /// Interval between scans for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,

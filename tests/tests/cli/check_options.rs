@@ -313,8 +313,8 @@ fn copies_are_counted_instead_of_probed() {
     for command in ["check bind HTTP --dry-run", "service check web HTTP --dry-run", "service check web HTTP"]
     {
         let output = exits(&node, 0, &format!("{command} -o json"));
-        assert!(output.contains(r#""copied": 1"#) && output.contains("leaves out 1 copied"), "{output}");
+        assert!(output.contains(r#""copied": 1"#) && output.contains("leaves out 1 imported"), "{output}");
     }
-    prints(&node, 0, "service show web", "leaves out 1 copied instance");
+    prints(&node, 0, "service show web", "leaves out 1 imported instance");
     assert!(copy.requests().is_empty());
 }

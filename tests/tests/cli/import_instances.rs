@@ -34,7 +34,7 @@ fn provider(node: &Node, port: u16, weight: f64) -> Grpc {
     client
 }
 
-/// Returns the port, weight and `lane` of each instance, and whether it is a copy.
+/// Returns the port, weight and `lane` of each instance, and whether it is an exported instance.
 fn listed(node: &Node) -> Value {
     let list = node.get("/nacos/v1/ns/instance/list?serviceName=web&clusters=east").json();
     let view = |host: &Value| {

@@ -9,7 +9,7 @@ use muster_core::checks::check_binding::{ANY, BindingScope, InstanceKinds};
 use std::collections::BTreeMap;
 
 /// Warns of likely mistakes, and if the comparison says nothing about some instances. Returns whether that
-/// leaves the check in doubt, which it does not for copies that it will never probe.
+/// leaves the check in doubt, which it does not for imported instances that it will never probe.
 pub(super) async fn warn_of_gaps(
     server: &NodeClient,
     request: &CompareCheckBinding,

@@ -48,7 +48,8 @@ const UNHEALTHY_GRACE: Duration = Duration::from_millis(500);
 
 pub(super) const REFUSAL: &str = "Nothing was saved; correct the check, or pass --force";
 
-/// Splits the instances of a service cluster into those that a check would probe, and the number of copies.
+/// Splits the instances of a service cluster into those that a check would probe, and the number of
+/// imported instances.
 pub(super) fn without_copies<'a>(
     state: &'a ServiceContents,
     cluster: &str,
@@ -67,8 +68,8 @@ fn must_pass(instance: &InstanceState) -> bool {
 
 pub(super) fn warn_of_copies(subject: &str, copied: usize) {
     if copied > 0 {
-        let instances = count(copied, "copied instance");
-        warn(format!("{subject} leaves out {instances}; a copy has the health that its source reports"));
+        let instances = count(copied, "imported instance");
+        warn(format!("{subject} leaves out {instances}; each has the health that its source reports"));
     }
 }
 
@@ -231,7 +232,9 @@ pub(super) async fn run(
         )));
     }
     if instances.is_empty() && probes_all {
-        return Err(Failure::failed(format!("the check was not tried: cluster {cluster} has only copies")));
+        return Err(Failure::failed(format!(
+            "the check was not tried: cluster {cluster} has only imported instances"
+        )));
     }
     let limit = if probes_all { instances.len() } else { MAX_INSTANCES };
     let server = client.server.batching();

@@ -61,7 +61,7 @@ impl Progress {
 /// Returns why an instance is not ready.
 fn obstacle(instance: &InstanceState, allow_disabled: bool) -> Option<&'static str> {
     if origin::source(instance.origin.as_ref()).is_some() {
-        return Some("it is copied from another registry, and Muster does not check copies");
+        return Some("it is copied from another registry, and Muster does not check imported instances");
     }
     if origin::lacks_client(instance.origin.as_ref()) {
         return Some("it is retained, and its client has yet to register again");
@@ -126,7 +126,7 @@ async fn poll(
     if progress == Progress::Ready
         && let Some(instance) = instances.first().filter(|_| state.ephemeral)
     {
-        // A deployment goes on to stop the providers in Nacos, whose consumers then need the copy.
+        // A deployment goes on to stop the providers in Nacos, whose consumers then need the export.
         let address = instance.address();
         progress = match timeout(EXPORT_PATIENCE, missing_export(client.server, &client.key, &address)).await
         {

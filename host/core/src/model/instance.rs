@@ -25,7 +25,7 @@ pub const KEY_DELETE_TIMEOUT: &str = "preserved.ip.delete.timeout";
 /// Metadata key that selects how an instance id is made: `simple` or `snowflake`.
 pub const KEY_ID_GENERATOR: &str = "preserved.instance.id.generator";
 
-/// Metadata key that marks the copy of an instance in another registry.
+/// Metadata key that marks an instance that a link has exported to another registry.
 /// Its value is the id of the cluster that has the original.
 pub const KEY_COPY: &str = "muster.copy";
 

@@ -1,4 +1,4 @@
-//! The copies of Muster's ephemeral instances in Nacos: what both sides have, by service and address.
+//! The ephemeral instances that Muster exports to Nacos: what both sides have, by service and address.
 
 mod slot;
 
@@ -49,7 +49,7 @@ pub(super) fn describe(service: &ServiceName, (ip, port): &Address) -> String {
     format!("{} of {}/{}/{}", format_address(ip, *port), service.namespace, service.group, service.name)
 }
 
-/// Returns the instances of a service that are no copies themselves, each with whether it has departed.
+/// Returns the instances of a service that are not exports themselves, each with whether it has departed.
 fn originals(service: RegisteredService) -> (ServiceName, Vec<(Instance, bool)>) {
     let name = ServiceName {
         namespace: service.namespace_id,
@@ -74,7 +74,8 @@ fn originals(service: RegisteredService) -> (ServiceName, Vec<(Instance, bool)>)
     (name.clone(), instances.collect())
 }
 
-/// Tests that Nacos takes copies, with a heartbeat for an instance that does not exist. That changes nothing.
+/// Tests that Nacos takes exports, with a heartbeat for an instance that does not exist. That changes
+/// nothing.
 async fn probe(source: &Server, selection: &Selection) -> Result<bool, crate::source::Error> {
     let namespace = selection.namespaces.first().map_or(PUBLIC, String::as_str).to_owned();
     let instance = Instance {
@@ -282,7 +283,7 @@ impl ExportedInstances {
         all.into_iter().map(|(_, need)| need)
     }
 
-    /// Returns the heartbeats that are due. They keep the copies as they are while Muster cannot be read.
+    /// Returns the heartbeats that are due. They keep the exports as they are while Muster cannot be read.
     pub(super) fn beats(&self, now: Millis) -> impl Iterator<Item = (&ServiceName, &Address, Instance)> {
         let kept = self
             .slots()
@@ -334,7 +335,7 @@ impl ExportedInstances {
         }
     }
 
-    /// Returns the providers that Nacos lists with the mark of a copy, without it.
+    /// Returns the providers that Nacos lists with the mark of an export, without it.
     pub(super) fn mislabelled(&self) -> Vec<Instance> {
         self.slots().filter_map(|(.., slot)| slot.mislabelled()).collect()
     }
@@ -354,7 +355,7 @@ impl ExportedInstances {
         self.slots().filter_map(failure).collect()
     }
 
-    /// Describes the instances that are never copied.
+    /// Describes the instances that are never exported.
     pub(super) fn differences(&self) -> Vec<String> {
         let persistent =
             self.unmatched.iter().filter(|(_, is_repeated)| **is_repeated).map(|((name, address), _)| {

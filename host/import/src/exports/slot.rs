@@ -1,13 +1,16 @@
 //! Decides what to write to Nacos for one address of one service. No I/O.
 //!
+//! An *export* is the instance that the link registers in Nacos for a provider that is registered on Muster.
+//!
 //! The rules follow from Nacos's behaviour:
-//! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
-//! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that
+//! - It lists a gRPC registration and an HTTP one side by side, so an export must go when its provider
+//!   arrives.
+//! - All HTTP registrations of an address are one, so a write for the export would hit a 1.x provider that
 //!   has replaced it.
-//! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark
+//! - Its console stores all metadata of an edited export as an operator's, so the provider has the mark
 //!   when it returns.
-//! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
-//!   The side of the registration decides, so the link replaces it with Muster's values.
+//! - What its operators have set for an address applies to the export too, and can be replaced but not
+//!   removed. The side of the registration decides, so the link replaces it with Muster's values.
 //! - Its lists lag half a second behind; its table of clients does not.
 
 use crate::source::{Instance, Publishers};
@@ -17,7 +20,7 @@ use muster_core::model::instance::{
 };
 use std::collections::BTreeMap;
 
-/// Time after its last heartbeat at which Nacos removes a copy. Nacos drops any client after 180 s.
+/// Time after its last heartbeat at which Nacos removes an export. Nacos drops any client after 180 s.
 const EXPORT_TTL: Millis = Millis::from_secs(120);
 const RENEWAL_INTERVAL: Millis = Millis::from_secs(30);
 /// Time after which Nacos's lists show a write: twice its push delay.
@@ -28,10 +31,10 @@ const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
 const HANDOVER_TIME: Millis = Millis::from_secs(20);
 /// A heartbeat that is this late will not come.
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
-/// Time after a change of a copy from which its earlier values in a list are an operator's. The servers of a
-/// cluster pass on a change after 1 s.
+/// Time after a change of an export from which its earlier values in a list are an operator's. The servers of
+/// a cluster pass on a change after 1 s.
 const READ_BACK_DELAY: Millis = Millis::from_secs(2);
-/// Time after which a copy counts as failed while Nacos lists other values. Commands wait longer than this.
+/// Time after which an export counts as failed while Nacos lists other values. Commands wait longer.
 const CONFIRMATION_TIME: Millis = Millis::from_secs(4);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
@@ -50,7 +53,7 @@ pub(crate) enum Presence {
 /// Nacos's state for one address.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Listed {
-    /// The copy that this cluster has made.
+    /// The instance that this cluster has exported.
     pub exported: Option<Instance>,
     /// Any other instance.
     pub real: Option<Instance>,
@@ -59,11 +62,11 @@ pub(crate) struct Listed {
 /// A request to Nacos.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Write {
-    /// Registers or replaces the copy.
+    /// Registers or replaces the exported instance.
     Export(Instance),
-    /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
+    /// Replaces the export with an unmarked instance, because its provider sends heartbeats for it.
     Release(Instance),
-    /// Replaces the operators' values with these, because they hide those of the copy.
+    /// Replaces the operators' values with these, because they hide those of the export.
     Repair(Instance),
     Remove(Instance),
     Beat(Instance),
@@ -86,7 +89,7 @@ pub(crate) struct Inspection {
     pub finished: Millis,
 }
 
-/// Returns the copy of `instance` for the cluster with the id `owner`.
+/// Returns `instance` as the cluster with the id `owner` exports it.
 pub(super) fn exported_instance(instance: &Instance, owner: &str) -> Instance {
     let mut exported = instance.clone();
     let ttl = EXPORT_TTL.0.to_string();
@@ -124,9 +127,9 @@ pub(crate) struct Slot {
     /// When the provider appeared on Muster.
     arrived: Millis,
     listed: Listed,
-    /// The copy as it was sent. Nacos lists it with its operators' values on top.
+    /// The exported instance as it was sent. Nacos lists it with its operators' values on top.
     written: Option<Instance>,
-    /// Since when Nacos has not been seen to list the copy with Muster's values.
+    /// Since when Nacos has not been seen to list the export with Muster's values.
     unconfirmed_since: Option<Millis>,
     /// When the last reading began.
     read_at: Millis,
@@ -146,7 +149,7 @@ pub(crate) struct Slot {
     waiting_since: Option<Millis>,
     /// Whether the real instance in Nacos was seen to be a connection's.
     had_connection: bool,
-    /// Whether the address was last seen to have only a connection, so that no copy can be there.
+    /// Whether the address was last seen to have only a connection, so that no export can be there.
     has_only_connection: bool,
     /// Why the last request failed.
     pub(super) failure: Option<String>,
@@ -189,7 +192,7 @@ impl Slot {
         }
     }
 
-    /// Returns whether Nacos lists the copy with other values than its provider has on Muster.
+    /// Returns whether Nacos lists the export with other values than its provider has on Muster.
     fn shows_other_values(&self) -> bool {
         let (Presence::Registered(wanted), Some(exported)) = (&self.presence, &self.listed.exported) else {
             return false;
@@ -211,7 +214,7 @@ impl Slot {
         matches!(self.presence, Presence::Registered(_)) && self.listed == Listed::default()
     }
 
-    /// Returns the provider that Nacos lists with the marks of its former copy, without them.
+    /// Returns the provider that Nacos lists with the marks of its former export, without them.
     pub(super) fn mislabelled(&self) -> Option<Instance> {
         let mut provider = self
             .listed
@@ -224,7 +227,7 @@ impl Slot {
         Some(provider)
     }
 
-    /// Returns whether Nacos should be listing the copy with Muster's values by now, but was not seen to.
+    /// Returns whether Nacos should be listing the export with Muster's values by now, but was not seen to.
     pub(super) fn is_overdue(&self, now: Millis) -> bool {
         let has_export = matches!(self.presence, Presence::Registered(_)) && !self.has_only_connection;
         has_export && self.unconfirmed_since.is_some_and(|since| now.since(since) >= CONFIRMATION_TIME)
@@ -246,11 +249,11 @@ impl Slot {
         may_try && differ(exported, wanted) && (is_read_back || has_old_overrides)
     }
 
-    /// Returns whether the listed `copy` must be registered again.
+    /// Returns whether the listed instance `exported` must be registered again.
     fn is_outdated(&self, exported: &Instance, wanted: &Instance, now: Millis) -> bool {
         let has_changed = self.written.as_ref().unwrap_or(exported) != wanted;
         let has_wrong_health = exported.healthy != wanted.healthy;
-        // A heartbeat would make an unhealthy copy healthy, so a registration renews it.
+        // A heartbeat would make an unhealthy export healthy, so a registration renews it.
         let needs_renewal = !wanted.healthy && now >= self.renew_at;
         has_changed || has_wrong_health || needs_renewal
     }
@@ -258,11 +261,11 @@ impl Slot {
     /// Returns whether the last list of Nacos suggests a write, which an inspection must confirm.
     fn may_need_write(&self, owner: &str, now: Millis) -> bool {
         match (&self.presence, &self.listed.exported, &self.listed.real) {
-            // The copy duplicates a provider, or has outlived its own.
+            // The export duplicates a provider, or has outlived its own.
             (_, Some(_), Some(_)) | (Presence::Departed | Presence::Gone, Some(_), None) => true,
-            // The copy is missing.
+            // The export is missing.
             (Presence::Registered(_), None, None) => true,
-            // A provider that moves to Muster needs a copy as soon as it has left Nacos.
+            // A provider that moves to Muster needs an export as soon as it has left Nacos.
             (Presence::Registered(wanted), None, Some(real)) => {
                 let has_just_arrived = now.since(self.arrived) < HANDOVER_TIME;
                 let is_silent_in_nacos = wanted.healthy && !real.healthy;
@@ -275,7 +278,7 @@ impl Slot {
                     || self.is_outdated(exported, &wanted, now)
                     || self.needs_repair(exported, &wanted, now)
             }
-            // After a start of Muster, the provider of a copy may still reconnect.
+            // After a start of Muster, the provider of an export may still reconnect.
             (Presence::Unknown, Some(_), None) | (_, None, _) => false,
         }
     }
@@ -293,7 +296,8 @@ impl Slot {
     }
 
     /// Returns the instance to send a heartbeat for after a failed inspection, since an earlier link may have
-    /// copied it. A heartbeat writes no values, but keeps whatever is there, so the provider must be serving.
+    /// exported it. A heartbeat writes no values, but keeps whatever is there, so the provider must be
+    /// serving.
     pub(super) fn blind_beat(&self) -> Option<Instance> {
         let Presence::Registered(provider) = &self.presence else { return None };
         (self.is_missing() && provider.healthy && !is_drained(provider)).then(|| provider.clone())
@@ -314,13 +318,13 @@ impl Slot {
         let had_connection = std::mem::replace(&mut self.had_connection, has_connection);
         let has_provider = has_connection || self.listed.real.is_some();
         match (&self.presence, &self.listed.exported, &self.listed.real) {
-            // Copies are registered over HTTP, so the listed instance is the provider, whatever its marks.
+            // Exports are registered over HTTP, so the listed instance is the provider, whatever its marks.
             _ if self.has_only_connection => None,
-            // A provider that is registered in Nacos itself needs no copy.
+            // A provider that is registered in Nacos itself needs no export.
             (_, Some(exported), _) if has_provider => Some(Write::Remove(exported.clone())),
             _ if has_connection => None,
             (Presence::Registered(wanted), None, None) => {
-                // A copy would overwrite an HTTP registration that the list does not show yet.
+                // An export would overwrite an HTTP registration that the list does not show yet.
                 (!has_http).then(|| Write::Export(exported_instance(wanted, owner)))
             }
             (Presence::Registered(wanted), None, Some(real)) => {
@@ -328,7 +332,7 @@ impl Slot {
                 let limit = interval.map_or(BEAT_INTERVAL, |millis| Millis(millis.into())) + BEAT_TOLERANCE;
                 let is_silent = !real.healthy || (http_updated.is_some() && pause >= limit);
                 let has_left = if has_http {
-                    // The copy of another cluster has few heartbeats, so its silence means nothing.
+                    // The export of another cluster has few heartbeats, so its silence means nothing.
                     let is_foreign_export = real.metadata.contains_key(KEY_COPY);
                     is_silent && wanted.healthy && !is_foreign_export
                 } else {
@@ -342,7 +346,7 @@ impl Slot {
                 (!must_wait).then(|| Write::Remove(exported.clone()))
             }
             (Presence::Registered(wanted), Some(exported), _) => {
-                // The link sends no heartbeats for an unhealthy copy, so only its provider can revive it.
+                // The link sends no heartbeats for an unhealthy export, so only its provider can revive it.
                 let was_revived =
                     exported.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
                 let marked = exported_instance(wanted, owner);
@@ -359,7 +363,7 @@ impl Slot {
                 if wait_for_pause(&mut self.waiting_since, pause, now) {
                     return None;
                 }
-                // Set here, so that a repair that fails does not keep the copy from its heartbeats.
+                // Set here, so that a repair that fails does not keep the export from its heartbeats.
                 if matches!(write, Write::Repair(_)) {
                     self.repaired = Some(now);
                 }
@@ -381,7 +385,7 @@ impl Slot {
             }
             Write::Beat(_) if exists => return,
             Write::Export(exported) => {
-                // A list that lags lacks a new copy altogether.
+                // A list that lags lacks a new export altogether.
                 self.read_back_at =
                     now + if self.listed.exported.is_some() { READ_BACK_DELAY } else { LIST_LAG };
                 self.unconfirmed_since.get_or_insert(now);
@@ -453,7 +457,7 @@ mod tests {
         Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..exported(true) }))
     }
 
-    /// Lets Nacos list the copy with these values for 10 s from `start`, and makes the due inspections.
+    /// Lets Nacos list the export with these values for 10 s from `start`, and makes the due inspections.
     /// Returns the writes with their seconds, until the first repair.
     fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Vec<(u64, Option<Write>)> {
         let listed = listing(Instance { enabled, weight, ..exported(true) });
@@ -478,7 +482,7 @@ mod tests {
         Some(Write::Export(Instance { enabled, weight, ..exported(true) }))
     }
 
-    /// Returns a slot whose copy was registered at second 0.
+    /// Returns a slot whose export was registered at second 0.
     fn exported_slot() -> Slot {
         let mut slot = slot(registered(true, 2.0), Listed::default());
         inspect(&mut slot, 0, Listed::default(), NOBODY);

@@ -1,4 +1,4 @@
-//! Keeps copies of Muster's ephemeral instances in Nacos.
+//! Exports Muster's ephemeral instances to Nacos, and keeps them registered there.
 
 use super::{Lane, NacosLink, Stop};
 use crate::bases::ServiceBases;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Pause between two steps. Nacos merges the changes of half a second into one push, so its subscribers do
-/// not see a provider and its copy take turns.
+/// not see a provider and its exported instance take turns.
 const STEP_PAUSE: Duration = Duration::from_millis(200);
 /// Number of steps after which all services are read from Muster, since a list of changes lacks
 /// the deleted ones.
@@ -23,7 +23,7 @@ const FULL_READ_CYCLE: u64 = 150;
 const MAX_INSPECTIONS: usize = 32;
 const MAX_BEATS: usize = 256;
 const CONCURRENCY: usize = 8;
-/// Number of steps that the first round waits for the copies.
+/// Number of steps that the first round waits for the exports.
 const FIRST_ROUND_STEPS: usize = 50;
 
 /// The state that the rounds of [`Lane::Services`] share with the steps.
@@ -47,7 +47,7 @@ impl InstanceLink {
         Millis(self.start.elapsed().as_millis().try_into().unwrap_or(u64::MAX))
     }
 
-    /// Takes a reading of Nacos that began at `started`. Returns the providers that it mistakes for copies.
+    /// Takes a reading of Nacos that began at `started`. Returns the providers that it mistakes for exports.
     pub(super) fn take_listing(
         &self,
         cache: &ServiceCache,
@@ -72,7 +72,7 @@ impl InstanceLink {
 }
 
 impl NacosLink<'_> {
-    /// Reports the state of the copies as a part of a round.
+    /// Reports the state of the exported instances as a part of a round.
     /// Until the first success, all must have been tried.
     pub(super) async fn report_exports(&self, link: &InstanceLink, is_first: bool) -> Result<(), Failure> {
         for _ in (0..FIRST_ROUND_STEPS).take_while(|_| is_first && link.is_behind()) {
@@ -90,7 +90,7 @@ impl NacosLink<'_> {
         }
     }
 
-    /// Runs until the source's address leads to the target. While Muster cannot be read, the copies stay as
+    /// Runs until the source's address leads to the target. While Muster cannot be read, the exports stay as
     /// they are.
     pub(super) async fn export_instances(&self, link: &InstanceLink) {
         let mut position = None;

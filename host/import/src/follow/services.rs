@@ -69,7 +69,7 @@ impl NacosLink<'_> {
         }
     }
 
-    /// Reads the services of the source. While that fails, the node keeps the copied instances.
+    /// Reads the services of the source. While that fails, the node keeps the imported instances.
     async fn read_services(
         &self,
         lane: &mut ServiceLane,
@@ -123,7 +123,7 @@ impl NacosLink<'_> {
         Ok(services)
     }
 
-    /// Takes over what an earlier link has copied from a namespace that this one cannot list.
+    /// Takes over what an earlier link has imported from a namespace that this one cannot list.
     async fn restore_namespace(&self, namespace: &str, refill: &mut Refill) -> Result<(), Failure> {
         let mut names = seeds::list_services(self.server, namespace).await?;
         names.retain(|name| !refill.knows(name));

@@ -1,4 +1,4 @@
-//! Tells the naming state whether a migration is stored, since copied instances outlast a silent
+//! Tells the naming state whether a migration is stored, since imported instances outlast a silent
 //! source only then.
 
 use muster_base::status::NodeStatus;

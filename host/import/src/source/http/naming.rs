@@ -22,7 +22,7 @@ const REDACTED: &str = "******";
 pub(super) struct ServiceDetail {
     pub(super) service: Service,
     pub(super) instances: Vec<Instance>,
-    /// The instances that a two-way link has copied to the server. They are never imported.
+    /// The instances that a two-way link has exported to the server. They are never imported.
     pub(super) exported: Vec<Instance>,
     pub(super) notices: Vec<NoticeKind>,
 }

@@ -25,7 +25,7 @@ pub struct Publishers {
 }
 
 impl Server {
-    /// Returns the instances of a service, including the marked copies.
+    /// Returns the instances of a service, including those that a link has exported.
     ///
     /// # Errors
     /// Returns an error if a request fails.

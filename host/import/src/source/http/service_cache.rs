@@ -216,7 +216,7 @@ impl ServiceCache {
         self.services.iter().filter(|(name, _)| !self.is_unreadable(name))
     }
 
-    /// Returns the services with their instances and notices, without the marked copies.
+    /// Returns the services with their instances and notices, without the exported instances.
     pub fn records(&self) -> impl Iterator<Item = Record> {
         self.readable().flat_map(|(ServiceName { namespace, group, name }, (_, detail))| {
             let notice =
@@ -227,7 +227,7 @@ impl ServiceCache {
         })
     }
 
-    /// Returns the instances of each service, including the marked copies.
+    /// Returns the instances of each service, including those that a link has exported.
     pub fn instances(&self) -> impl Iterator<Item = (&ServiceName, Vec<&Instance>)> {
         let all = self.readable();
         all.map(|(name, (_, detail))| (name, detail.instances.iter().chain(&detail.exported).collect()))

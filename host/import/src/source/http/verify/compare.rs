@@ -3,9 +3,9 @@
 use super::side::Host;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The metadata key that marks the copy of an instance that is registered with the other side.
+/// The metadata key that marks an exported instance, whose provider is registered with the other side.
 const EXPORT_MARK: &str = "muster.copy";
-/// Nacos's own metadata keys. A copy has other heartbeat timeouts than its original.
+/// Nacos's own metadata keys. An exported instance has other heartbeat timeouts than its original.
 const RESERVED_PREFIX: &str = "preserved.";
 /// Data IDs with this prefix are passed to an encryption plugin.
 const ENCRYPTED_PREFIX: &str = "cipher-";
