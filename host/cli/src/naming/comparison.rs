@@ -1,6 +1,6 @@
 //! Reports what a binding would change.
 
-use super::dry_run::warn_of_copies;
+use super::dry_run::warn_of_imported;
 use crate::node_api::NodeClient;
 use crate::output::{count, or_dash, rows};
 use crate::warn;
@@ -29,7 +29,7 @@ pub(super) async fn warn_of_gaps(
     if inconclusive > 0 {
         warn(format!("the check for {scope} gives no verdict on {}", count(inconclusive, "instance")));
     }
-    warn_of_copies(&format!("the binding of {scope}"), comparison.total(|service| service.copied));
+    warn_of_imported(&format!("the binding of {scope}"), comparison.total(|service| service.copied));
     covers_nothing || inconclusive > 0
 }
 

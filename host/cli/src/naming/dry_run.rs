@@ -50,14 +50,14 @@ pub(super) const REFUSAL: &str = "Nothing was saved; correct the check, or pass 
 
 /// Splits the instances of a service cluster into those that a check would probe, and the number of
 /// imported instances.
-pub(super) fn without_copies<'a>(
+pub(super) fn without_imported<'a>(
     state: &'a ServiceContents,
     cluster: &str,
 ) -> (Vec<&'a InstanceState>, usize) {
     let instances = state.instances.iter().filter(|one| one.cluster_name == cluster);
-    let (copies, own): (Vec<_>, Vec<_>) = instances
+    let (imported, own): (Vec<_>, Vec<_>) = instances
         .partition(|one| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Imported));
-    (own, copies.len())
+    (own, imported.len())
 }
 
 /// Returns whether a new check has to pass an instance, because clients get it as healthy.
@@ -66,7 +66,7 @@ fn must_pass(instance: &InstanceState) -> bool {
     instance.spared || !matches!(instance.check.health, Unhealthy | Standby | HeldBack)
 }
 
-pub(super) fn warn_of_copies(subject: &str, copied: usize) {
+pub(super) fn warn_of_imported(subject: &str, copied: usize) {
     if copied > 0 {
         let instances = count(copied, "imported instance");
         warn(format!("{subject} leaves out {instances}; each has the health that its source reports"));
@@ -108,8 +108,8 @@ pub(super) async fn passes_or_warn(
         return Ok(true);
     }
     let subject = format!("the new check of {}", client.label());
-    let (instances, copied) = without_copies(state, cluster);
-    warn_of_copies(&subject, copied);
+    let (instances, copied) = without_imported(state, cluster);
+    warn_of_imported(&subject, copied);
     let (healthy, others): (Vec<_>, Vec<_>) = instances.into_iter().partition(|one| must_pass(one));
     let began = Instant::now();
     let started = stream::iter(healthy.iter().copied()).take_until(tokio::time::sleep(time_limit));
@@ -223,8 +223,8 @@ pub(super) async fn run(
     output: OutputArgs,
 ) -> Result<bool, Failure> {
     client.validate_check(cluster, &check.checker).await?.warnings.into_iter().for_each(warn);
-    let (instances, copied) = without_copies(state, cluster);
-    warn_of_copies("the check", copied);
+    let (instances, copied) = without_imported(state, cluster);
+    warn_of_imported("the check", copied);
     if instances.is_empty() && copied == 0 {
         return Err(Failure::failed(format!(
             "the settings are valid, but cluster {cluster} has no instance to probe; select another one with \

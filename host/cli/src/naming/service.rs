@@ -204,8 +204,8 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
     let is_chosen =
         |check: &&EffectiveCheck| check.source.kind != CheckSourceKind::Default && check.kind() != NO_CHECKER;
     for EffectiveCheck { cluster_name, .. } in state.checks.iter().filter(is_chosen) {
-        let (_, copied) = dry_run::without_copies(&state, cluster_name);
-        dry_run::warn_of_copies(&format!("the check of cluster {cluster_name}"), copied);
+        let (_, copied) = dry_run::without_imported(&state, cluster_name);
+        dry_run::warn_of_imported(&format!("the check of cluster {cluster_name}"), copied);
     }
     Ok(())
 }

@@ -150,7 +150,7 @@ pub(super) async fn run(arguments: &CheckArgs) -> Result<(), Failure> {
     let CheckArgs { service, cluster, preview, output, .. } = arguments;
     let client = if arguments.undo { service.client_or_assume_id().await? } else { service.client().await? };
     let state = client.existing(client.current_state_with_origins().await?)?;
-    let (_, copied) = dry_run::without_copies(&state, cluster);
+    let (_, copied) = dry_run::without_imported(&state, cluster);
     let mut all_pass = true;
     let request = if arguments.undo {
         Request::UndoCheck { cluster: cluster.clone() }
