@@ -235,7 +235,7 @@ pub async fn serve_http(status: u16) -> (SocketAddr, Arc<std::sync::Mutex<Vec<St
             while stream.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
                 let text = String::from_utf8_lossy(&bytes);
                 let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
-                let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+                let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
                 if body.len() == length.map_or(0, |length| length.parse().unwrap()) {
                     let echo = format!("{} {body}", head.lines().next().unwrap());
                     let response = format!("HTTP/1.1 {status} X\r\nretry-after: 7\r\n\r\n{echo}");

@@ -5,10 +5,12 @@
 //! secrets that are hidden from the guest.
 //! A hook's proxy changes the route of a request, never its destination.
 
+mod body;
 mod destination;
 mod proxied;
 mod request;
 mod transport;
+mod write_first;
 
 use super::dial::connect_target;
 use crate::bindings::since_v0_1_8::fetch::{FetchError, Host, Request, Response, SecureError};
@@ -24,6 +26,7 @@ use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, ResponseDetail, is_same_request};
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
+use body::BodyUse;
 use destination::{FetchDestination, FetchPeer, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint};
 use muster_core::verdicts::plugin::SettingError;
 use request::{OutgoingRequest, prepare};
@@ -252,11 +255,15 @@ impl CallState {
         let secrets = self.secrets.as_deref().filter(|_| detail == ResponseDetail::All);
         // Read past the limit so that a secret straddling it is still redacted.
         let max_secret_len = secrets.map_or(0, CallSecrets::max_pattern_len);
-        let read_limit = (detail == ResponseDetail::All).then_some(max_body + max_secret_len);
+        let body = if detail == ResponseDetail::All {
+            BodyUse::Keep { limit: max_body + max_secret_len, allows_abrupt_end: self.target().is_some() }
+        } else {
+            BodyUse::Discard { deadline: Instant::now() + time_left }
+        };
         let proxy = if let CallScope::Hook(_, proxy) = &self.scope { proxy.clone() } else { None };
         let mut result = match (destination.tls, destination.host, proxy) {
             (tls, host, Some(proxy)) => {
-                let exchange = Box::pin(proxied::exchange(*proxy, tls, host, request, read_limit, time_left));
+                let exchange = Box::pin(proxied::exchange(*proxy, tls, host, request, body, time_left));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
                 Ok(response)
@@ -265,18 +272,18 @@ impl CallState {
             // to avoid copying the future on every request.
             (None, _, None) if destination.is_target => {
                 let stream = self.connect_for(&mut request, deadline).await?;
-                self.wait(with_deadline(deadline, Box::pin(send_request(stream, request, read_limit, None))))
+                self.wait(with_deadline(deadline, Box::pin(send_request(stream, request, body, None))))
                     .await?
             }
             (tls, _, None) if destination.is_target => {
                 let stream = self.connect_for(&mut request, deadline).await?;
-                let exchange = Box::pin(exchange_on(stream, tls, request, read_limit));
+                let exchange = Box::pin(exchange_on(stream, tls, request, body));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
                 Ok(response)
             }
             (tls, host, None) => {
-                let exchange = Box::pin(exchange(tls, host, request, read_limit, time_left));
+                let exchange = Box::pin(exchange(tls, host, request, body, time_left));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
                 Ok(response)

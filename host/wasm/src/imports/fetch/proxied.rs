@@ -1,6 +1,7 @@
 //! Performs an exchange through an HTTP proxy: HTTPS in a `CONNECT` tunnel, and plain HTTP in absolute form
 //! (RFC 9112, section 3.2). The proxy resolves the destination's name.
 
+use super::body::BodyUse;
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use super::transport::{connect_error, exchange_on, resolve_system};
@@ -25,7 +26,7 @@ pub(super) async fn exchange(
     tls: Option<TlsHandshake>,
     destination: FetchPeer,
     mut request: OutgoingRequest,
-    max_body: Option<usize>,
+    body: BodyUse,
     time_left: Duration,
 ) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     // A proxy may answer TRACE itself, with a copy of the request that includes its credentials.
@@ -40,14 +41,14 @@ pub(super) async fn exchange(
     request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
     if tls.is_some() {
         open_tunnel(&proxy, &mut stream, &authority).await?;
-        return exchange_on(stream, tls, request, max_body).await;
+        return exchange_on(stream, tls, request, body).await;
     }
     // The proxy derives `Host` from the URL, so this keeps the authority as the operator wrote it.
     let authority = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let url = format!("http://{}{}", authority.unwrap_or_default(), request.uri());
     *request.uri_mut() = url.parse().map_err(|_| FetchError::Other("invalid path".into()))?;
     authorize(&proxy, request.headers_mut());
-    let (response, _) = exchange_on(stream, None, request, max_body).await.map_err(|error| match error {
+    let (response, _) = exchange_on(stream, None, request, body).await.map_err(|error| match error {
         SecureError::Failed(error) => failed(&proxy, error).into(),
         error @ SecureError::Settings(_) => error,
     })?;

@@ -1,5 +1,6 @@
 use super::*;
 use http::header;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 fn destination(url: &str, path: &str) -> Result<(String, String, bool), String> {
     parse_endpoint(url, path, MAX_LOOKUP_BODY_BYTES)
@@ -66,27 +67,89 @@ fn check_may_set_the_host_header() {
     assert_eq!(named.headers()[header::HOST], "shop.example");
 }
 
-/// Fetches from a server that responds with `bytes`.
-#[allow(clippy::disallowed_methods, reason = "the task ends with the test")]
-async fn fetch_raw_response(bytes: String) -> FetchResult {
+#[test]
+fn the_host_decides_whether_the_connection_is_kept() {
+    for value in ["close", "Keep-Alive"] {
+        let request = prepare_get("/", &[("Connection", value)]).unwrap();
+        assert_eq!(request.headers().get_all(header::CONNECTION).iter().collect::<Vec<_>>(), ["close"]);
+    }
+    assert!(matches!(prepare_get("/", &[("Connection", "Upgrade")]), Err(FetchError::Denied)));
+}
+
+/// What a test server does after its response.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Ending {
+    Close,
+    Reset,
+    StayOpen,
+}
+
+const fn keep(allows_abrupt_end: bool) -> BodyUse {
+    BodyUse::Keep { limit: 64 << 10, allows_abrupt_end }
+}
+
+async fn connected_pair() -> (TcpStream, TcpStream) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-        let (mut stream, _) = listener.accept().await.unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    (client, listener.accept().await.unwrap().0)
+}
+
+/// Fetches from a server that responds with `bytes`.
+async fn fetch_with(bytes: &str, ending: Ending, body: BodyUse) -> FetchResult {
+    let (client, mut server) = connected_pair().await;
+    let respond = async move {
         let mut request = Vec::new();
         while !request.ends_with(b"\r\n\r\n") {
-            assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0, "the request is truncated");
+            assert_ne!(server.read_buf(&mut request).await.unwrap(), 0, "the request is truncated");
         }
-        stream.write_all(bytes.as_bytes()).await.unwrap();
-    });
-    send_request(
-        TcpStream::connect(address).await.unwrap(),
-        prepare_get("/", &[]).unwrap(),
-        Some(64 << 10),
-        None,
-    )
-    .await
+        server.write_all(bytes.as_bytes()).await.unwrap();
+        if ending == Ending::Reset {
+            rustix::net::sockopt::set_socket_linger(&server, Some(Duration::ZERO)).unwrap();
+        }
+        (ending == Ending::StayOpen).then_some(server)
+    };
+    tokio::join!(send_request(client, prepare_get("/", &[]).unwrap(), body, None), respond).0
+}
+
+async fn fetch_raw_response(bytes: String) -> FetchResult {
+    fetch_with(&bytes, Ending::Close, keep(false)).await
+}
+
+const WITHOUT_LENGTH: &str = "HTTP/1.0 200 OK\r\n\r\nok";
+const CUT_OFF: [&str; 2] = [
+    "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok",
+    "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
+];
+
+#[tokio::test]
+async fn an_unwanted_body_does_not_affect_the_status() {
+    for bytes in [WITHOUT_LENGTH, CUT_OFF[0], CUT_OFF[1]] {
+        for ending in [Ending::Close, Ending::Reset, Ending::StayOpen] {
+            let discard = BodyUse::Discard { deadline: Instant::now() + Duration::from_secs(600) };
+            let response = fetch_with(bytes, ending, discard).await;
+            assert_eq!(response.map(|response| response.status).ok(), Some(200), "{bytes:?} {ending:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_abrupt_end_completes_only_a_checked_body_without_a_length() {
+    assert_eq!(fetch_with(WITHOUT_LENGTH, Ending::Reset, keep(true)).await.unwrap().body, b"ok");
+    assert!(fetch_with(WITHOUT_LENGTH, Ending::Reset, keep(false)).await.is_err());
+    for bytes in CUT_OFF {
+        for ending in [Ending::Close, Ending::Reset] {
+            assert!(fetch_with(bytes, ending, keep(true)).await.is_err(), "{bytes:?} {ending:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_response_may_precede_the_request() {
+    let (client, mut server) = connected_pair().await;
+    server.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await.unwrap();
+    client.readable().await.unwrap();
+    let response = send_request(client, prepare_get("/", &[]).unwrap(), keep(false), None).await.unwrap();
+    assert_eq!((response.status, &response.body[..]), (200, &b"ok"[..]));
 }
 
 #[tokio::test]

@@ -1,17 +1,17 @@
 //! Resolves, connects and performs one HTTP/1.1 exchange.
 
+use super::body::{BodyUse, read_response};
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
+use super::write_first::WriteFirst;
 use crate::bindings::since_v0_1_8::fetch::{FetchError, Response, SecureError};
 use crate::call_clock;
 use crate::net::connection::connect_tcp;
-use crate::net::tls::identity::ClientIdentity;
 use crate::net::tls::{self, TlsHandshake};
 use crate::sandbox::probe_replay::FetchResult;
 use crate::sanitize::one_line;
-use http::{HeaderName, HeaderValue, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use http::{HeaderValue, header};
+use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use muster_base::self_connections;
@@ -28,9 +28,6 @@ use tokio::time::Instant;
 
 /// Maximum number of response headers. The effective limit is [`MAX_HEADER_BYTES`].
 const MAX_RESPONSE_HEADERS: usize = 500;
-
-/// Maximum number of bytes read of a body that the guest does not want.
-const MAX_DRAINED_BYTES: usize = 64 << 10;
 
 /// Applies the guest's timeout, which may be shorter than the call's deadline.
 pub(super) async fn with_deadline<T>(
@@ -85,7 +82,7 @@ pub(super) async fn exchange(
     tls: Option<TlsHandshake>,
     host: FetchPeer,
     mut request: OutgoingRequest,
-    max_body: Option<usize>,
+    body: BodyUse,
     time_left: Duration,
 ) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     let addresses = match host {
@@ -94,7 +91,7 @@ pub(super) async fn exchange(
     };
     let stream = connect_tcp(&addresses, time_left).await.map_err(connect_error)?;
     mark_if_local(&stream, &mut request)?;
-    exchange_on(stream, tls, request, max_body).await
+    exchange_on(stream, tls, request, body).await
 }
 
 /// Like [`exchange`], on an open connection.
@@ -102,15 +99,15 @@ pub(super) async fn exchange_on(
     stream: TcpStream,
     tls: Option<TlsHandshake>,
     request: OutgoingRequest,
-    max_body: Option<usize>,
+    body: BodyUse,
 ) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     match tls {
-        None => Ok((send_request(stream, request, max_body, None).await?, None)),
+        None => Ok((send_request(stream, request, body, None).await?, None)),
         Some(handshake) => {
             let mut stream =
                 handshake.connect(stream).await.map_err(|reason| FetchError::Tls(one_line(&reason, 256)))?;
             let certificate = tls::peer_certificate(&stream).cloned();
-            let result = send_request(&mut stream, request, max_body, Some(&handshake)).await;
+            let result = send_request(&mut stream, request, body, Some(&handshake)).await;
             if let Some(identity) = handshake.identity.as_ref().filter(|_| result.is_err()) {
                 identity.observe_failure(&mut stream);
             }
@@ -123,7 +120,7 @@ pub(super) async fn exchange_on(
 pub(super) async fn send_request<S>(
     stream: S,
     request: OutgoingRequest,
-    max_body: Option<usize>,
+    body: BodyUse,
     tls: Option<&TlsHandshake>,
 ) -> FetchResult
 where
@@ -134,21 +131,22 @@ where
         Some(reason) => FetchError::Tls(one_line(&reason, 256)),
         None => FetchError::BadResponse(explain_response(&error)),
     };
-    // Tolerate what other clients accept: folded lines, which must be read as spaces (RFC 9112, section 5.2),
-    // a space before the colon, and malformed header lines.
+    // Tolerate folded lines, which must be read as spaces (RFC 9112, section 5.2), a space before the colon,
+    // and malformed header lines. Hand-made servers may know a header only as others write it, such as `Host`.
     let (mut sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
         .max_headers(MAX_RESPONSE_HEADERS)
         .max_buf_size(MAX_HEADER_BYTES)
-        .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
+        .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(WriteFirst::new(stream)))
         .await
         .map_err(to_fetch_error)?;
     let mut connection = std::pin::pin!(connection);
     let mut result = std::pin::pin!(async move {
         let response = sender.send_request(request).await.map_err(to_fetch_error)?;
-        collect(response, max_body, tls.and_then(|tls| tls.identity.as_deref())).await
+        read_response(response, body, tls.and_then(|tls| tls.identity.as_deref())).await
     });
     tokio::select! {
         biased;
@@ -163,8 +161,8 @@ fn explain_response(error: &hyper::Error) -> String {
     let cause = error.source().filter(|_| error.is_canceled());
     let text = cause.map_or_else(|| error.to_string(), ToString::to_string);
     match text.as_str() {
-        // The first bytes of another protocol, after or before the request. hyper has no predicate for these.
-        "invalid HTTP version parsed" | "received unexpected message from connection" => {
+        // The first bytes of another protocol. hyper has no predicate for this error.
+        "invalid HTTP version parsed" => {
             "the server does not respond in HTTP/1; it may need TLS, or speak only HTTP/2, which is not \
              supported"
                 .to_owned()
@@ -178,43 +176,6 @@ fn explain_response(error: &hyper::Error) -> String {
 fn tls_cause(error: &hyper::Error) -> Option<&io::Error> {
     let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
     causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_tls_error(error)))
-}
-
-/// Reads the response with at most `max_body` bytes of body. `None` keeps only the status.
-async fn collect(
-    response: http::Response<Incoming>,
-    max_body: Option<usize>,
-    identity: Option<&ClientIdentity>,
-) -> FetchResult {
-    let (head, mut incoming) = response.into_parts();
-    let pair = |(name, value): (&HeaderName, &HeaderValue)| {
-        (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
-    };
-    let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
-    let mut body = Vec::new();
-    let mut cut = false;
-    if let Some(identity) = identity {
-        identity.observe_status(head.status.as_u16());
-    }
-    // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
-    let mut remaining = max_body.unwrap_or(MAX_DRAINED_BYTES);
-    while let Some(frame) = incoming.frame().await {
-        let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
-        let Ok(data) = frame.into_data() else { continue };
-        if let Some(identity) = identity.filter(|_| head.status.is_client_error()) {
-            identity.observe_error_page(&data);
-        }
-        let taken = &data[..data.len().min(remaining)];
-        if max_body.is_some() {
-            body.extend_from_slice(taken);
-        }
-        cut = data.len() > remaining;
-        if cut {
-            break;
-        }
-        remaining -= taken.len();
-    }
-    Ok(Response { status: head.status.as_u16(), headers, body, cut })
 }
 
 pub(super) fn connect_error(error: io::Error) -> FetchError {
