@@ -124,6 +124,18 @@ fn request_problem(settings: &Settings) -> Option<Problem> {
         let reason = "must have names of letters, digits and -, and values of printable ASCII";
         (!headers(settings.text("headers")).all(is_valid)).then(|| Problem::new("headers", reason))
     })
+    .or_else(|| {
+        let (name, _) = headers(settings.text("headers")).find(|(name, value)| is_reserved(name, value))?;
+        Some(Problem::new("headers", format!("must not set {name}, because the node frames the request")))
+    })
+}
+
+/// Returns whether the host denies a request with this header.
+fn is_reserved(name: &str, value: &str) -> bool {
+    match name.to_ascii_lowercase().as_str() {
+        "connection" => !matches!(value.to_ascii_lowercase().as_str(), "close" | "keep-alive"),
+        name => matches!(name, "content-length" | "transfer-encoding" | "upgrade" | "te" | "trailer"),
+    }
 }
 
 fn path_problem(path: &str) -> Option<&'static str> {

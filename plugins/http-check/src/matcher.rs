@@ -51,7 +51,10 @@ impl<'a> BodyMatcher<'a> {
         } else {
             return Verdict::passed();
         };
-        if is_partial {
+        if let Some(compression) = compression(response) {
+            let message = format!("the body is compressed with {compression}, so it cannot be searched");
+            Verdict::failed("http.mismatch", message)
+        } else if is_partial {
             Verdict::failed("http.body-too-large", format!("{reason}, as far as it can be searched"))
         } else {
             Verdict::failed("http.mismatch", reason)
@@ -68,6 +71,14 @@ impl<'a> BodyMatcher<'a> {
             _ => None,
         }
     }
+}
+
+/// Returns the compression of a body. Some servers apply one although the request did not ask for it.
+fn compression(response: &Response) -> Option<&'static str> {
+    let (_, value) =
+        response.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("content-encoding"))?;
+    let value = value.to_ascii_lowercase();
+    ["gzip", "deflate", "br", "zstd"].into_iter().find(|name| value.contains(name))
 }
 
 fn compile(pattern: &str) -> Result<Regex, Problem> {

@@ -266,3 +266,31 @@ fn certificate_that_expires_soon_is_a_warning() {
         assert!(verdict.facts.contains(&("certificate-days".to_owned(), days_left.to_string())));
     }
 }
+
+#[test]
+fn certificate_without_readable_dates_gives_no_fact_and_no_warning() {
+    let unparsed = Certificate { not_after_ms: 0.0, ..muster_sdk::fake::certificate(0) };
+    let verdict = check(&[("tls", "true")], &FakeNet::new().responds(200).presents(unparsed));
+    assert_eq!(verdict, Verdict::passed().fact("status", "200"));
+}
+
+#[test]
+fn headers_that_the_host_denies_are_rejected() {
+    for (headers, is_valid) in [
+        ("Connection:close", true),
+        ("connection: Keep-Alive", true),
+        ("Connection:Upgrade", false),
+        ("Accept:*/*|Content-Length:0", false),
+    ] {
+        let problems = Http::validate(&Settings::with_defaults(&Http::describe(), &[("headers", headers)]));
+        assert_eq!(problems.is_empty(), is_valid, "{headers}");
+    }
+}
+
+#[test]
+fn mismatch_names_the_compression_of_the_body() {
+    let headers = vec![("content-encoding".to_owned(), "x-gzip".to_owned())];
+    let response = Response { status: 200, headers, body: b"\x1f\x8b\x08".to_vec(), cut: false };
+    let verdict = check(&[("expect", "UP")], &FakeNet::new().exchange(Ok(response)));
+    assert_eq!(verdict.message, "the body is compressed with gzip, so it cannot be searched");
+}

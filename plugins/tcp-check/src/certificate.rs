@@ -17,6 +17,8 @@ pub(crate) fn check_expiry(
     settings: &Settings,
     code: &str,
 ) -> Result<Verdict, Problem> {
+    // The dates of a certificate that the host cannot parse are zero.
+    let certificate = certificate.filter(|certificate| certificate.not_after_ms != 0.0);
     let Some(Certificate { days_left, .. }) = certificate else { return Ok(verdict) };
     let verdict = verdict.fact("certificate-days", days_left.to_string());
     let threshold = settings.number(KEY)?.unwrap_or(0);
