@@ -62,7 +62,7 @@ impl HealthCheck for Grpc {
             Some(status) => format!("the server or its proxy responded with HTTP status {status}"),
         };
         Ok(match response {
-            Ok(HealthResponse::Status(1)) => Verdict::passed(),
+            Ok(HealthResponse::Status(SERVING)) => Verdict::passed(),
             Ok(HealthResponse::Status(2)) => {
                 Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING")
             }
@@ -104,6 +104,7 @@ const RESET: u8 = 3;
 const SETTINGS: u8 = 4;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
+const CONTINUATION: u8 = 9;
 /// `END_STREAM` on DATA and HEADERS frames; `ACK` on SETTINGS and PING frames.
 const END: u8 = 1;
 const END_HEADERS: u8 = 4;
@@ -117,6 +118,9 @@ const PERMISSION_DENIED: u8 = 7;
 const UNIMPLEMENTED: u8 = 12;
 const UNAUTHENTICATED: u8 = 16;
 
+/// The `ServingStatus` of a healthy server.
+const SERVING: u64 = 1;
+
 /// `:scheme` entries of the HPACK static table.
 const HTTP: u8 = 0x86;
 const HTTPS: u8 = 0x87;
@@ -125,7 +129,7 @@ const HTTPS: u8 = 0x87;
 enum HealthResponse {
     /// A `ServingStatus`.
     Status(u64),
-    /// The call ended with this gRPC status code, and without a message.
+    /// The call ended with this gRPC status code. With `OK`, it had no message.
     Error(u8),
     /// The call ended with neither.
     NoStatus,
@@ -198,6 +202,8 @@ fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
 }
 
 /// Makes the call, and sets `http_status` when the response begins.
+///
+/// As for any gRPC client, `SERVING` counts only if the trailers then report that the call has succeeded.
 fn call(
     connection: &mut (impl Read + Write),
     request: &[u8],
@@ -207,8 +213,10 @@ fn call(
     let mut connection = BufReader::with_capacity(READ_BUFFER_BYTES, connection);
     // Acknowledgements are sent only before a blocking read: a server that has already responded does not
     // need them.
-    let mut message = Vec::new();
     let mut pending_acks = Vec::new();
+    let mut message = Vec::new();
+    let mut header_block = Vec::new();
+    let mut has_ended = false;
     for _ in 0..MAX_FRAMES {
         if connection.buffer().is_empty() && !pending_acks.is_empty() {
             connection.get_mut().write_all(&pending_acks)?;
@@ -227,22 +235,31 @@ fn call(
             SETTINGS if flags & END == 0 => pending_acks.extend(frame(SETTINGS, END, 0, &[])),
             PING if flags & END == 0 => pending_acks.extend(frame(PING, END, 0, &payload)),
             DATA => message.extend_from_slice(strip_padding(&payload, flags)),
+            HEADERS => {
+                let priority_bytes = if flags & PRIORITY == 0 { 0 } else { 5 };
+                header_block =
+                    strip_padding(&payload, flags).get(priority_bytes..).unwrap_or_default().to_vec();
+                has_ended = flags & END != 0;
+            }
+            CONTINUATION => header_block.extend_from_slice(&payload),
             // The server may still answer streams up to the one that it names. Source: RFC 9113, section 6.8.
             GOAWAY if !matches!(payload[..], [0 | 0x80, 0, 0, 0, ..]) => {}
             RESET | GOAWAY => return Ok(HealthResponse::NoStatus),
             _ => {}
         }
-        if let Some(status) = parse_status(&message) {
-            return Ok(status);
-        }
-        if kind == HEADERS {
-            let priority_bytes = if flags & PRIORITY == 0 { 0 } else { 5 };
-            let block = strip_padding(&payload, flags).get(priority_bytes..).unwrap_or_default();
-            *http_status = headers::http_status(block).or(*http_status);
-            if flags & END != 0 {
-                return Ok(
-                    headers::grpc_status(block).map_or(HealthResponse::NoStatus, HealthResponse::Error)
-                );
+        let is_serving = match parse_status(&message) {
+            Some(HealthResponse::Status(SERVING)) => true,
+            Some(other) => return Ok(other),
+            None => false,
+        };
+        if matches!(kind, HEADERS | CONTINUATION) && flags & END_HEADERS != 0 {
+            *http_status = headers::http_status(&header_block).or(*http_status);
+            if has_ended {
+                return Ok(match headers::grpc_status(&header_block) {
+                    Some(OK) if is_serving && *http_status == Some(200) => HealthResponse::Status(SERVING),
+                    Some(code) => HealthResponse::Error(code),
+                    None => HealthResponse::NoStatus,
+                });
             }
         }
         if kind == DATA && flags & END != 0 {
@@ -271,12 +288,40 @@ fn parse_status(message: &[u8]) -> Option<HealthResponse> {
     if compressed == 1 || length > MAX_FRAME_BYTES {
         return Some(HealthResponse::Invalid("the response is compressed or too large"));
     }
-    // `ServingStatus status = 1`, omitted if 0.
-    Some(match rest.get(..length)? {
-        [] => HealthResponse::Status(0),
-        [0x08, status, ..] => HealthResponse::Status((*status).into()),
-        _ => HealthResponse::Invalid("the response is not a serving status"),
-    })
+    if rest.len() > length {
+        return Some(HealthResponse::Invalid("the response has more than one message"));
+    }
+    let status = serving_status(rest.get(..length)?);
+    Some(
+        status
+            .map_or(HealthResponse::Invalid("the response is not a serving status"), HealthResponse::Status),
+    )
+}
+
+/// Decodes `ServingStatus status = 1`, which is omitted if 0. Skips other fields, as Protocol Buffers require.
+fn serving_status(mut message: &[u8]) -> Option<u64> {
+    let mut status = 0;
+    while !message.is_empty() {
+        let key = take_varint(&mut message)?;
+        let skipped = match key & 7 {
+            0 => {
+                let value = take_varint(&mut message)?;
+                status = if key >> 3 == 1 { value } else { status };
+                0
+            }
+            1 => 8,
+            2 => take_varint(&mut message)?.try_into().ok()?,
+            5 => 4,
+            _ => return None,
+        };
+        message = message.get(skipped..)?;
+    }
+    Some(status)
+}
+
+fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
+    let length = bytes.iter().take(10).position(|byte| *byte < 0x80)? + 1;
+    Some(bytes.split_off(..length)?.iter().rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
 }
 
 muster_sdk::export_health_check!(Grpc);

@@ -11,16 +11,18 @@ fn server_preface() -> Vec<u8> {
     .concat()
 }
 
+const STATUS_OK: &[u8] = b"\x00\x0bgrpc-status\x010";
+
+/// Returns headers with the HTTP status 200.
+fn head() -> Vec<u8> {
+    frame(HEADERS, END_HEADERS, 1, &[0x88])
+}
+
 /// Returns a response with `message`, followed by trailers.
 fn response(message: &[u8]) -> Vec<u8> {
     let length = u8::try_from(message.len()).unwrap();
     let data = [&[0, 0, 0, 0, length], message].concat();
-    [
-        frame(HEADERS, END_HEADERS, 1, &[0x88]),
-        frame(DATA, 0, 1, &data),
-        frame(HEADERS, END | END_HEADERS, 1, &[]),
-    ]
-    .concat()
+    [head(), frame(DATA, 0, 1, &data), frame(HEADERS, END | END_HEADERS, 1, STATUS_OK)].concat()
 }
 
 fn check(service: &str, script: Script) -> (Outcome, String) {
@@ -37,7 +39,9 @@ fn serving_status_determines_the_verdict() {
         (&[0x08, 2], Outcome::Failed, "grpc.not-serving"),
         (&[0x08, 3], Outcome::Failed, "grpc.unknown-service"),
         (&[], Outcome::Failed, "grpc.unknown"),
-        (&[0x12, 0], Outcome::Failed, "grpc.bad-response"),
+        (&[0x12, 1, b'a', 0x08, 1], Outcome::Passed, ""),
+        (&[0x08, 1, 0x08, 2], Outcome::Failed, "grpc.not-serving"),
+        (&[0x08, 1, 0x12, 5], Outcome::Failed, "grpc.bad-response"),
     ] {
         let script = Script::new().send(server_preface()).send(response(message));
         assert_eq!(check("", script), (expected, code.to_owned()), "{message:?}");
@@ -67,7 +71,26 @@ fn non_http2_response_is_a_failure_not_a_fault() {
 #[test]
 fn padding_is_stripped() {
     let padded = frame(DATA, PADDED, 1, &[2, 0, 0, 0, 0, 2, 0x08, 1, 0, 0]);
-    assert_eq!(check("", Script::new().send(padded)).0, Outcome::Passed);
+    let trailers = frame(HEADERS, END | END_HEADERS, 1, STATUS_OK);
+    assert_eq!(check("", Script::new().send(head()).send(padded).send(trailers)).0, Outcome::Passed);
+}
+
+#[test]
+fn serving_counts_only_if_the_call_succeeds() {
+    let serving = frame(DATA, 0, 1, &[0, 0, 0, 0, 2, 0x08, 1]);
+    let (first, rest) = STATUS_OK.split_at(5);
+    let split = [frame(HEADERS, END, 1, first), frame(CONTINUATION, END_HEADERS, 1, rest)].concat();
+    for (ending, code) in [
+        (split, ""),
+        (serving.clone(), "grpc.bad-response"),
+        (frame(HEADERS, END | END_HEADERS, 1, b"\x00\x0bgrpc-status\x0214"), "grpc.no-status"),
+        (frame(HEADERS, END | END_HEADERS, 1, &[]), "grpc.no-status"),
+        (frame(DATA, END, 1, &[]), "grpc.no-status"),
+        (frame(RESET, 0, 1, &[0; 4]), "grpc.no-status"),
+    ] {
+        let script = Script::new().send(head()).send(serving.clone()).send(ending.clone());
+        assert_eq!(check("", script).1, code, "{ending:?}");
+    }
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) -> i
         frame(SETTINGS, END, 0, &[]),
         frame(HEADERS, END_HEADERS, 1, &[0x88]),
         frame(DATA, 0, 1, &SERVING),
-        frame(HEADERS, END | END_HEADERS, 1, &[0x88]),
+        frame(HEADERS, END | END_HEADERS, 1, b"\x00\x0bgrpc-status\x010"),
     ];
     stream.write_all(&response.concat()).await?;
     stream.flush().await?;
