@@ -10,7 +10,9 @@ use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::base::targets::TargetAllowList;
 use muster_core::checks::health::is_failure_certain;
 use muster_core::model::service::CheckerSettings;
-use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, Naming, ProbeLimits, ProbeReport};
+use muster_core::naming::{
+    CheckTypeId, MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, Naming, ProbeLimits, ProbeReport,
+};
 use muster_core::verdicts::plugin::{Outcome, Target};
 use muster_core::{Millis, ServiceKey};
 use muster_settings::plugin_secrets::SecretStore;
@@ -167,8 +169,11 @@ impl ProberState {
     async fn run(&self, request: SecondOpinionRequest) -> Option<ProbeReport> {
         let SecondOpinionRequest { target, checker, timeout, state, .. } = request;
         let service = ServiceKey::new(&target.namespace, &target.group, &target.service);
+        let check_type = CheckTypeId::of(&checker.kind);
         // The fair queue comes first, so that the waiting requests of one service hold nothing.
-        let permits = async { Some((self.busy.acquire(service).await, self.running.acquire().await.ok()?)) };
+        let permits = async {
+            Some((self.busy.acquire(check_type, service).await, self.running.acquire().await.ok()?))
+        };
         let patience = Duration::from_millis(timeout.0) + QUEUE_ALLOWANCE;
         let (busy, _running) = tokio::time::timeout(patience, permits).await.ok()??;
         let checker = Arc::new(checker);

@@ -53,8 +53,9 @@ mod writes;
 
 pub use crate::model::instance_list::{InstanceDiff, InstanceList, Iter};
 pub use checks::{
-    BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
-    MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
+    BusySlots, CheckTypeId, FactSamples, FactSeries, FactValue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
+    MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, SlotQueue, VerdictHistory,
+    VerdictStreak,
 };
 pub use clients::heartbeat::{Heartbeat, HeartbeatReply};
 pub use clients::list_lead::{CatchUp, ListTimeFloor};

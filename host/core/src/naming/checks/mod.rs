@@ -64,6 +64,7 @@ pub use evaluation::{
 };
 pub(super) use roles::RegistryKnowledge;
 pub use roles::{FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES};
-pub use scheduling::{BusySlots, FairQueue, MAX_ACCEPTED_OPINIONS, ProbeLimits};
+pub use scheduling::{BusySlots, MAX_ACCEPTED_OPINIONS, ProbeLimits, SlotQueue};
+pub use selection::CheckTypeId;
 pub(super) use steps::HealthChecks;
 pub(super) use subject::Subject;

@@ -209,6 +209,29 @@ fn services_whose_probes_stay_busy_leave_slots_to_the_others() {
 }
 
 #[test]
+fn a_check_type_whose_probes_stay_busy_leaves_slots_to_the_others() {
+    let mut site = Site::new(ProbeLimits { busy: 16, ..ProbeLimits::default() });
+    let mut looping = Vec::new();
+    for name in (0..30).map(|index| format!("looping-{index}")) {
+        looping.extend(site.add(&name, 10));
+        let checker = CheckerSettings { kind: "own".into(), ..CheckerSettings::default() };
+        site.node.commit(&Command::UpdateCluster {
+            service: ServiceKey::new("", "", &name),
+            ephemeral: false,
+            cluster: "DEFAULT".into(),
+            settings: ClusterSettings { checker, ..ClusterSettings::default() },
+        });
+    }
+    site.add("working", 200);
+    site.run_for(10_000);
+    site.dark_probes_stay_busy = true;
+    site.dark.extend(looping);
+    site.run_for(60_000);
+    let lateness = &site.max_lateness;
+    assert!(lateness["working"] <= 200 && lateness["looping-0"] > 10_000, "{lateness:?}");
+}
+
+#[test]
 fn adaptive_intervals_stretch_first() {
     // At most 400 probes a second, where the intervals ask for 5,100.
     let mut site = Site::new(ProbeLimits { busy: 4, ..ProbeLimits::default() });

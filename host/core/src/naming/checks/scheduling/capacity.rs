@@ -4,16 +4,16 @@
 //! CPU. The executor reports when a probe only waits. So the queue forms here, where it is fair and no
 //! timeout runs. The numbers are in `limits`.
 //!
-//! Each kind of probe has a queue, in which services take turns. For example, 5,000 unhealthy instances do
-//! not answer, so their probes use the whole timeout. Those probes get two turns in ten, so a crash elsewhere
-//! is still noticed in time.
+//! Each kind of probe has a queue, in which check types and services take turns. For example, 5,000 unhealthy
+//! instances do not answer, so their probes use the whole timeout. Those probes get two turns in ten, so a
+//! crash elsewhere is still noticed in time.
 
-use super::busy_slots::BusySlots;
-use super::fair_queue::FairQueue;
+use super::busy_slots::{BusySlots, SlotQueue};
 use super::host_queue::HostQueues;
 use super::limits::ProbeLimits;
 use crate::base::ids::ServiceKey;
 use crate::naming::TargetId;
+use crate::naming::checks::selection::CheckTypeId;
 use arcstr::ArcStr;
 
 /// The purpose of a probe. Each kind has its own queue.
@@ -36,10 +36,17 @@ const TURNS: [ProbeKind; 10] = {
     [Confirming, Regular, Unhealthy, Regular, Confirming, Regular, Adaptive, Regular, Confirming, Unhealthy]
 };
 
+/// The shares of the capacity that a probe counts towards, besides those of its service and its host.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ProbeClass {
+    pub kind: ProbeKind,
+    pub check_type: CheckTypeId,
+}
+
 /// The capacity that a running probe occupies.
 #[derive(Debug)]
 pub(super) struct ProbeSlot {
-    kind: ProbeKind,
+    class: ProbeClass,
     /// Whether the probe counts towards [`ProbeLimits::busy`].
     is_busy: bool,
 }
@@ -51,7 +58,7 @@ pub(super) struct ProbeCapacity {
     running_unhealthy: usize,
     busy: BusySlots,
     /// Targets with their hosts, by [`ProbeKind`].
-    queues: [FairQueue<(TargetId, ArcStr)>; 4],
+    queues: [SlotQueue<(TargetId, ArcStr)>; 4],
     /// The position in [`TURNS`].
     turn: usize,
     /// The probes whose turn came while their host was at its limit.
@@ -77,13 +84,13 @@ impl ProbeCapacity {
 
     /// Returns the number of queued probes, including those of removed targets.
     pub(super) fn queued(&self) -> usize {
-        self.queues.iter().map(FairQueue::len).sum::<usize>() + self.hosts.waiting()
+        self.queues.iter().map(SlotQueue::len).sum::<usize>() + self.hosts.waiting()
     }
 
-    pub(super) fn may_start(&self, kind: ProbeKind, service: &ServiceKey, host: &str) -> bool {
+    pub(super) fn may_start(&self, class: ProbeClass, service: &ServiceKey, host: &str) -> bool {
         self.has_room()
-            && self.has_room_for(kind)
-            && self.busy.has_room_for(service)
+            && self.has_room_for(class.kind)
+            && self.busy.has_room_for(class.check_type, service)
             && !self.hosts.is_full(host)
     }
 
@@ -95,8 +102,8 @@ impl ProbeCapacity {
         kind != ProbeKind::Unhealthy || self.running_unhealthy < self.limits.unhealthy()
     }
 
-    pub(super) fn enqueue(&mut self, id: TargetId, kind: ProbeKind, service: &ServiceKey, host: &ArcStr) {
-        self.queues[kind as usize].push(service, (id, host.clone()));
+    pub(super) fn enqueue(&mut self, id: TargetId, class: ProbeClass, service: &ServiceKey, host: &ArcStr) {
+        self.queues[class.kind as usize].push(class.check_type, service, (id, host.clone()));
     }
 
     /// Dequeues the next probe that may start.
@@ -123,29 +130,29 @@ impl ProbeCapacity {
             if !self.has_room_for(kind) {
                 return None;
             }
-            self.queues[kind as usize].pop_eligible(|service| self.busy.has_room_for(service))
+            self.queues[kind as usize].pop(&self.busy)
         })
     }
 
-    pub(super) fn occupy(&mut self, kind: ProbeKind, service: &ServiceKey, host: ArcStr) -> ProbeSlot {
+    pub(super) fn occupy(&mut self, class: ProbeClass, service: &ServiceKey, host: ArcStr) -> ProbeSlot {
         self.running += 1;
-        self.running_unhealthy += usize::from(kind == ProbeKind::Unhealthy);
-        self.busy.occupy(service);
+        self.running_unhealthy += usize::from(class.kind == ProbeKind::Unhealthy);
+        self.busy.occupy(class.check_type, service);
         self.hosts.started(host);
-        ProbeSlot { kind, is_busy: true }
+        ProbeSlot { class, is_busy: true }
     }
 
     /// Records that a probe only waits for its target.
     pub(super) fn mark_idle(&mut self, slot: &mut ProbeSlot, service: &ServiceKey) {
         if std::mem::take(&mut slot.is_busy) {
-            self.busy.release(service);
+            self.busy.release(slot.class.check_type, service);
         }
     }
 
     pub(super) fn release(&mut self, mut slot: ProbeSlot, service: &ServiceKey, host: &ArcStr) {
         self.mark_idle(&mut slot, service);
         self.running -= 1;
-        self.running_unhealthy -= usize::from(slot.kind == ProbeKind::Unhealthy);
+        self.running_unhealthy -= usize::from(slot.class.kind == ProbeKind::Unhealthy);
         self.hosts.ended(host);
     }
 }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 /// One first-in, first-out queue for each service, served round-robin.
 #[derive(Debug)]
-pub struct FairQueue<T> {
+pub(in crate::naming) struct FairQueue<T> {
     /// No queue is empty.
     queues: ServiceMap<VecDeque<T>>,
     /// The keys of `queues`, in the order in which they are served.
@@ -27,7 +27,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Appends `item` to the queue of `service`.
-    pub fn push(&mut self, service: &ServiceKey, item: T) {
+    pub(crate) fn push(&mut self, service: &ServiceKey, item: T) {
         let queue = self.queues.entry(service.clone()).or_default();
         if queue.is_empty() {
             self.turns.push_back(service.clone());
@@ -41,7 +41,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Removes the next item of a service that `is_eligible`. The services that it skips keep their places.
-    pub fn pop_eligible(&mut self, is_eligible: impl FnMut(&ServiceKey) -> bool) -> Option<T> {
+    pub(crate) fn pop_eligible(&mut self, is_eligible: impl FnMut(&ServiceKey) -> bool) -> Option<T> {
         let position = self.turns.iter().position(is_eligible)?;
         let service = self.turns.remove(position)?;
         let queue = self.queues.get_mut(&service)?;

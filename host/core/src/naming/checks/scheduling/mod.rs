@@ -14,7 +14,7 @@
 //! | `sharing`, `groups` | one probe for several targets at the same address |
 //! | `parked` | targets without a timer, because their check is off |
 //! | `batches`, `saved_instances` | the targets of batches, and of lists saved before a restart |
-//! | `capacity` | the queues, with `limits` per node, host (`host_queue`) and service (`busy_slots`) |
+//! | `capacity` | the queues, with `limits` per node, host (`host_queue`), type and service (`busy_slots`) |
 
 mod batches;
 mod busy_slots;
@@ -31,9 +31,9 @@ mod target;
 mod timing;
 
 pub(super) use batches::BatchTargets;
-pub use busy_slots::BusySlots;
+pub use busy_slots::{BusySlots, SlotQueue};
 pub(super) use capacity::ProbeKind;
-pub use fair_queue::FairQueue;
+pub(super) use fair_queue::FairQueue;
 pub use limits::{MAX_ACCEPTED_OPINIONS, ProbeLimits};
 pub(super) use starts::DueAction;
 pub(super) use target::{ProbeStart, Target};

@@ -3,7 +3,7 @@
 //! `capacity` has the limits and the order of the queues. `timing` decides when the target is due again.
 
 use super::ProbeScheduler;
-use super::capacity::ProbeKind;
+use super::capacity::{ProbeClass, ProbeKind};
 use super::target::{ProbeStart, Target};
 use crate::base::time::Millis;
 use crate::checks::health::{CheckProfile, ProbeResult, next_interval};
@@ -24,33 +24,33 @@ pub(in crate::naming) enum DueAction {
     Wait,
 }
 
-/// Returns the queue of a probe. A regular probe yields to others while its interval may still grow.
-fn queue_of(target: &Target, kind: ProbeKind, profile: &CheckProfile) -> ProbeKind {
-    let may_wait = kind == ProbeKind::Regular && target.interval < profile.max_interval;
-    if may_wait { ProbeKind::Adaptive } else { kind }
+/// Returns the class of a probe. A regular probe yields to others while its interval may still grow.
+fn class_of(target: &Target, kind: ProbeKind, check: &ResolvedCheck) -> ProbeClass {
+    let may_wait = kind == ProbeKind::Regular && target.interval < check.profile.max_interval;
+    ProbeClass { kind: if may_wait { ProbeKind::Adaptive } else { kind }, check_type: check.check_type }
 }
 
 impl ProbeScheduler {
     /// Decides whether a due target starts, is queued, or is skipped because its probe is still running
     /// (Nacos: "started before last one finished"). A skip lengthens the interval, as a slow response does.
-    pub(crate) fn admit(&mut self, id: TargetId, kind: ProbeKind, profile: &CheckProfile) -> DueAction {
+    pub(crate) fn admit(&mut self, id: TargetId, kind: ProbeKind, check: &ResolvedCheck) -> DueAction {
         let Some((target, capacity)) = self.with_capacity(id) else { return DueAction::Wait };
         if target.is_waiting {
             return DueAction::Wait;
         }
         if target.is_running() {
             let slow = ProbeResult { outcome: Outcome::Failed, duration: Millis(0) };
-            target.interval = next_interval(target.interval, &slow, profile);
+            target.interval = next_interval(target.interval, &slow, &check.profile);
             self.overlaps += u64::from(!target.is_sharing);
             return DueAction::Skip;
         }
-        let kind = queue_of(target, kind, profile);
-        if capacity.may_start(kind, &target.service, &target.host) {
+        let class = class_of(target, kind, check);
+        if capacity.may_start(class, &target.service, &target.host) {
             return DueAction::Start;
         }
         target.is_waiting = true;
         if !std::mem::replace(&mut target.is_queued, true) {
-            capacity.enqueue(id, kind, &target.service, &target.host);
+            capacity.enqueue(id, class, &target.service, &target.host);
         }
         DueAction::Wait
     }
@@ -79,10 +79,10 @@ impl ProbeScheduler {
     }
 
     /// Takes the capacity for a target's own probe.
-    pub(crate) fn occupy(&mut self, id: TargetId, kind: ProbeKind, profile: &CheckProfile) {
+    pub(crate) fn occupy(&mut self, id: TargetId, kind: ProbeKind, check: &ResolvedCheck) {
         let Some((target, capacity)) = self.with_capacity(id) else { return };
-        let kind = queue_of(target, kind, profile);
-        target.slot = Some(capacity.occupy(kind, &target.service, target.host.clone()));
+        let class = class_of(target, kind, check);
+        target.slot = Some(capacity.occupy(class, &target.service, target.host.clone()));
     }
 
     /// Returns by how much the latest probe of a target started later than its settings allow. An adaptive

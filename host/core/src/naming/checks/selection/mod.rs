@@ -11,6 +11,7 @@
 mod resolved;
 mod rule_changes;
 
+pub use resolved::CheckTypeId;
 pub(super) use resolved::{GroupKey, ResolvedCheck};
 
 use super::subject::Subject;

@@ -24,6 +24,18 @@ const CERTIFICATE_REJECTED: &str = "host.certificate-rejected";
 /// can share their probes.
 pub(crate) type GroupKey = u64;
 
+/// A hash of a check's type, such as `HTTP`. Types with the same hash have one share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct CheckTypeId([u8; 4]);
+
+impl CheckTypeId {
+    /// Returns the ID of the check type `name`.
+    pub fn of(name: &str) -> Self {
+        let [a, b, c, d, ..] = fingerprint(&name).to_le_bytes();
+        Self([a, b, c, d])
+    }
+}
+
 /// The effective check of the instances of a service cluster.
 #[derive(Debug)]
 pub(in crate::naming) struct ResolvedCheck {
@@ -31,6 +43,8 @@ pub(in crate::naming) struct ResolvedCheck {
     pub selected: SelectedCheck,
     /// The plugin and its settings.
     pub checker: Arc<CheckerSettings>,
+    /// The type of `checker`, by which probes share the CPU.
+    pub check_type: CheckTypeId,
     /// Intervals, timeout and thresholds.
     pub profile: CheckProfile,
     /// The facts that are published as metadata or exported as metrics.
@@ -77,6 +91,7 @@ impl ResolvedCheck {
         let timing = format!("{profile:?}");
         Self {
             selected,
+            check_type: CheckTypeId::of(&checker.kind),
             checker,
             profile,
             facts,

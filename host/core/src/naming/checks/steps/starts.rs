@@ -35,7 +35,7 @@ impl HealthChecks {
         }
         let kind = self.evaluator.probe_kind(id, subject.is_healthy());
         let timers = &mut self.output.timers;
-        match self.scheduler.admit(id, kind, &check.profile) {
+        match self.scheduler.admit(id, kind, &check) {
             DueAction::Start => self.start_probe(now, registry, id, subject, &check),
             DueAction::Skip => {
                 self.evaluator.open_gap(now, id, subject.service.key, timers);
@@ -100,7 +100,7 @@ impl HealthChecks {
         check: &ResolvedCheck,
     ) {
         self.begin_probe(now, id, subject, check);
-        self.scheduler.occupy(id, self.evaluator.probe_kind(id, subject.is_healthy()), &check.profile);
+        self.scheduler.occupy(id, self.evaluator.probe_kind(id, subject.is_healthy()), check);
         let jitter = self.scheduler.schedule_next(now, id, &check.profile, &mut self.output.timers);
         let Some(lateness) = self.scheduler.get(id).map(Target::lateness) else { return };
         let mut job = check.job(id, subject, lateness, self.evaluator.saved_state(id));
