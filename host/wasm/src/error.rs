@@ -124,6 +124,8 @@ pub enum QuarantineExtent {
     Plugin,
     /// Those of a filter for one service.
     Service,
+    /// Those of a filter for the subscribers of one service that have certain attributes.
+    Subscribers,
     /// The probes of one instance.
     Instance,
 }
@@ -260,6 +262,7 @@ impl PluginError {
                 let extent = match extent {
                     QuarantineExtent::Plugin => "",
                     QuarantineExtent::Service => ", for this service only",
+                    QuarantineExtent::Subscribers => ", for subscribers with these attributes only",
                     QuarantineExtent::Instance => ", for this instance only",
                 };
                 format!("quarantined for another {retry_in:?}{extent}")

@@ -156,25 +156,46 @@ fn lists_are_repushed_when_their_filter_is_upgraded() {
     assert_eq!(host_count(&node, "versions"), 1);
 }
 
-/// One client makes the filter fail until it is quarantined. The list sent to another client in the meantime
-/// is corrected without any change to the service.
+/// One client makes the filter fail until it is quarantined for that client's label. Another client is served
+/// as before.
 #[test]
-fn lists_are_repushed_when_their_filter_recovers() {
+fn a_failing_filter_affects_only_the_subscribers_that_cause_it() {
     let dir = plugin_dir("wrong_indices");
     let extra = "[[filter]]\nplugin = \"guest\"\non-fault = \"none\"\ntimeout = \"5s\"\nsettings = { what = \"by label\" }\n\
         [[subscriber]]\ncidr = \"127.0.0.1/32\"\nlabels = { what = \"first\" }\n\
         [[subscriber]]\ncidr = \"127.0.0.2/32\"\nlabels = { what = \"twice\" }\n";
     let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy()).append(extra);
     let node = Node::with(config);
-    register(&node, "recovers", "10.0.0.1", LONG_LIVED);
-    register(&node, "recovers", "10.0.0.2", LONG_LIVED);
-    assert_eq!(host_count(&node, "recovers"), 1);
-    for _ in 0..5 {
-        let list = node.get("/nacos/v1/ns/instance/list?serviceName=recovers&clientIP=127.0.0.2").json();
+    register(&node, "labels", "10.0.0.1", LONG_LIVED);
+    register(&node, "labels", "10.0.0.2", LONG_LIVED);
+    assert_eq!(host_count(&node, "labels"), 1);
+    for _ in 0..10 {
+        let list = node.get("/nacos/v1/ns/instance/list?serviceName=labels&clientIP=127.0.0.2").json();
         assert_eq!(list["hosts"], serde_json::json!([]));
     }
+    // A new instance ends the cached result.
+    register(&node, "labels", "10.0.0.3", LONG_LIVED);
+    let subscriber = Subscriber::subscribe(&node, "labels", JAVA_1_AGENT, "");
+    register(&node, "labels", "10.0.0.4", LONG_LIVED);
+    assert_eq!(subscriber.wait_for(SHORT_TIMEOUT, |_| true).hosts().len(), 1);
+    assert_eq!(host_count(&node, "labels"), 1);
+}
+
+/// An instance makes the filter trap until it is quarantined, and is then repaired. The list sent in the
+/// meantime is corrected without any further change to the service.
+#[test]
+fn lists_are_repushed_when_their_filter_recovers() {
+    let dir = plugin_dir("prefers_zone:mutant");
+    let extra = "[[filter]]\nplugin = \"guest\"\non-fault = \"none\"\ntimeout = \"5s\"\n\
+        [[subscriber]]\ncidr = \"127.0.0.1/32\"\nlabels = { zone = \"a\" }\n";
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy()).append(extra);
+    let node = Node::with(config);
+    register(&node, "recovers", "10.0.0.1", &LONG_LIVED.replace("metadata=", "metadata=mutate%3Dtrap%2C"));
+    for _ in 0..5 {
+        assert_eq!(host_count(&node, "recovers"), 0);
+    }
     let subscriber = Subscriber::subscribe(&node, "recovers", JAVA_1_AGENT, "");
-    register(&node, "recovers", "10.0.0.3", LONG_LIVED);
+    register(&node, "recovers", "10.0.0.1", LONG_LIVED);
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().is_empty());
     // The quarantine lasts 30 s, and subscriptions expire unless renewed (N201).
     eventually(secs(60.0), || {

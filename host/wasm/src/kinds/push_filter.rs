@@ -7,7 +7,6 @@ use crate::input::requests::FilterCall;
 use crate::policy::call_scope::CallScope;
 use crate::policy::manifest::OnFault;
 use crate::runtime::call::{self, CallReport, CallRequest, GuestError, GuestExport, GuestResult};
-use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
@@ -124,6 +123,7 @@ pub(crate) async fn invoke(
 ) -> CallReport<Selection> {
     let export =
         SelectExport { service: &call.service, settings: &call.settings, count: call.candidates.count() };
+    let caller = plugin.filter_caller(&call.service, &call.subscriber);
     let view = FilterView {
         candidates: call.candidates,
         subscriber: call.subscriber,
@@ -131,11 +131,7 @@ pub(crate) async fn invoke(
     };
     let request = CallRequest {
         tenant: plugin.tenant(call.service.namespace()),
-        caller: PluginCaller::for_service(
-            call.service.namespace(),
-            call.service.group(),
-            call.service.name(),
-        ),
+        caller,
         tape,
         reuse,
         ..CallRequest::new(CallScope::Filter(Box::new(view)), call.deadline)

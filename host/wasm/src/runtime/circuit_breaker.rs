@@ -1,10 +1,13 @@
 //! Circuit breakers that quarantine a repeatedly failing plugin.
 //!
-//! The quarantine of a filter applies to the affected service, or to all if the plugin fails for several and
+//! The quarantine of a filter applies to the affected subscribers; see [`SubscriberClasses`]. If the fault
+//! does not depend on them, it applies to the service, or to all services if the plugin fails for several and
 //! succeeds for none. The probes of a health check never meet it: their targets have a [`TargetBackoff`].
 //! No I/O: time is an argument, in milliseconds since any fixed instant.
 
+use super::subscriber_classes::SubscriberClasses;
 use super::target_backoff::TargetBackoff;
+use crate::input::candidates::{FilterSubscriber, SubscriberReads};
 use muster_core::Millis;
 use muster_core::verdicts::plugin::{Settings, Target};
 use std::collections::HashMap;
@@ -42,6 +45,8 @@ pub(crate) enum PluginCaller {
     Node,
     /// A filtered service, whose owners control its instances.
     Service(u64),
+    /// The subscribers of a service on whose attributes a filter has faulted.
+    Subscribers(u64),
     /// The target of a health check, with its privileged settings, which may be code.
     Target(u64),
     /// Validation or test of proposed settings. Faults here affect no other caller.
@@ -69,7 +74,7 @@ impl PluginCaller {
     }
 }
 
-fn hash_of(value: &impl Hash) -> u64 {
+pub(super) fn hash_of(value: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -90,6 +95,7 @@ pub(crate) struct CircuitBreakers {
     global: CircuitBreaker,
     /// Breakers of callers with recent faults. Empty unless `global` is closed.
     per_caller: HashMap<PluginCaller, CircuitBreaker>,
+    faulting_subscribers: SubscriberClasses,
     /// The last two services with a successful call, and its time.
     recent_successes: [Option<(PluginCaller, Millis)>; 2],
     pub(super) targets: TargetBackoff,
@@ -106,6 +112,36 @@ impl CircuitBreakers {
             .get_mut(&caller)
             .map_or(Ok(()), |breaker| breaker.admit(now))
             .map_err(QuarantineScope::PerCaller)
+    }
+
+    /// Returns the caller of a filter for `subscriber`: its class if that has recent faults, or else `service`.
+    pub(crate) fn filter_caller(&self, service: PluginCaller, subscriber: &FilterSubscriber) -> PluginCaller {
+        let mut classes = self.faulting_subscribers.matching(service, subscriber);
+        classes.find(|class| self.per_caller.contains_key(class)).unwrap_or(service)
+    }
+
+    /// Returns the caller to which the fault of a filter belongs, given the attributes that it had read.
+    pub(crate) fn attribute_fault(
+        &mut self,
+        now: Millis,
+        caller: PluginCaller,
+        reads: &SubscriberReads,
+    ) -> PluginCaller {
+        if !matches!(caller, PluginCaller::Service(_)) {
+            return caller;
+        }
+        self.per_caller.retain(|_, breaker| !breaker.is_stale(now));
+        self.faulting_subscribers.retain(|class| self.per_caller.contains_key(&class));
+        // Half of the breakers are left to services.
+        let has_room = self.per_caller.len() < MAX_TRACKED_CALLERS / 2;
+        let Some(class) = has_room.then(|| self.faulting_subscribers.insert(caller, reads)).flatten() else {
+            return caller;
+        };
+        // The call may have been the trial of the service's breaker.
+        if let Some(breaker) = self.per_caller.get_mut(&caller) {
+            breaker.record(now, CallOutcome::Neutral);
+        }
+        class
     }
 
     /// Like [`Self::record`], for any caller. The call has used `cpu_permille` of its CPU limit.
@@ -203,7 +239,7 @@ impl CircuitBreakers {
         let is_plugin_fault = match caller {
             PluginCaller::Node => true,
             PluginCaller::Service(own) => self.per_caller.iter().any(|other| fails(own, other)),
-            PluginCaller::Target(_) | PluginCaller::Validation(_) => false,
+            PluginCaller::Subscribers(_) | PluginCaller::Target(_) | PluginCaller::Validation(_) => false,
         };
         is_plugin_fault && !self.serves_others(now, caller)
     }

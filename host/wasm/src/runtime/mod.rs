@@ -14,5 +14,6 @@ pub(crate) mod metrics;
 pub(crate) mod plugin;
 mod pool_size;
 pub(crate) mod registry;
+mod subscriber_classes;
 mod target_backoff;
 pub(crate) mod validation;

@@ -1,6 +1,7 @@
 //! A loaded plugin version: its code, limits, idle instances, quarantine state and metrics.
 
 use crate::call_clock::{self, ComputeQueue, IoWatch};
+use crate::input::candidates::FilterSubscriber;
 use crate::input::requests::CheckCall;
 use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
 use crate::net::egress::{EgressPolicy, HostGrants};
@@ -19,7 +20,7 @@ use crate::sandbox::probe_replay::ProbeReplayCache;
 use crate::sandbox::world::{Exports, LinkedWorld};
 use crate::{FaultKind, PluginError, QuarantineExtent};
 use muster_core::{
-    Millis,
+    Millis, ServiceKey,
     verdicts::plugin::{Descriptor, PluginKind, Settings},
 };
 use parking_lot::Mutex;
@@ -358,6 +359,12 @@ impl LoadedPlugin {
         self.disabled.load(Ordering::Acquire)
     }
 
+    /// Returns on whose behalf a filter is called for a subscriber of `service`.
+    pub(crate) fn filter_caller(&self, service: &ServiceKey, subscriber: &FilterSubscriber) -> PluginCaller {
+        let service = PluginCaller::for_service(service.namespace(), service.group(), service.name());
+        self.breakers.lock().filter_caller(service, subscriber)
+    }
+
     /// Admits a call unless the plugin is disabled or quarantined, globally or for this caller.
     pub(crate) fn admit(&self, now: Instant, caller: PluginCaller) -> Result<AdmittedCall<'_>, PluginError> {
         if self.is_disabled() {
@@ -374,6 +381,11 @@ impl LoadedPlugin {
             .map_err(|scope| {
                 let (extent, remaining) = match scope {
                     QuarantineScope::Global(remaining) => (QuarantineExtent::Plugin, remaining),
+                    QuarantineScope::PerCaller(remaining)
+                        if matches!(caller, PluginCaller::Subscribers(_)) =>
+                    {
+                        (QuarantineExtent::Subscribers, remaining)
+                    }
                     QuarantineScope::PerCaller(remaining) => (QuarantineExtent::Service, remaining),
                     QuarantineScope::PerTarget(remaining) => (QuarantineExtent::Instance, remaining),
                 };
@@ -413,7 +425,11 @@ impl AdmittedCall<'_> {
 
     /// Records a fault that used `cpu_permille` of its CPU limit. Returns whether it triggered a quarantine
     /// that leaves no caller served.
-    pub(crate) fn fail(self, cpu_permille: u16, now: Instant) -> bool {
+    pub(crate) fn fail(mut self, scope: &CallScope, cpu_permille: u16, now: Instant) -> bool {
+        if let CallScope::Filter(view) = scope {
+            let now = millis_since(self.epoch, now);
+            self.caller = self.breakers.lock().attribute_fault(now, self.caller, &view.reads);
+        }
         let quarantined = self.record((CallOutcome::Fault, cpu_permille), now);
         std::mem::forget(self);
         quarantined
@@ -428,6 +444,15 @@ impl AdmittedCall<'_> {
         let plugin = self.name;
         match opened {
             None => {}
+            Some(QuarantineScope::PerCaller(Millis(for_ms)))
+                if matches!(self.caller, PluginCaller::Subscribers(_)) =>
+            {
+                tracing::warn!(
+                    plugin,
+                    for_ms,
+                    "plugin quarantined for some subscribers after repeated faults"
+                );
+            }
             Some(QuarantineScope::PerCaller(Millis(for_ms))) => {
                 tracing::warn!(plugin, for_ms, "plugin quarantined for one service after repeated faults");
             }

@@ -89,7 +89,7 @@ pub(crate) async fn call<E: GuestExport>(
             plugin.meter.record_failure(error, report.took);
             if !error.counts_toward_quarantine(plugin.kind()) {
                 admitted.finish(CallOutcome::Neutral, ended);
-            } else if admitted.fail(cpu_permille(plugin, error, report.cost.cpu_time), ended) {
+            } else if admitted.fail(&report.scope, cpu_permille(plugin, error, report.cost.cpu_time), ended) {
                 drop(plugin.clear_caches());
             }
             tracing::debug!(plugin = &*plugin.name, code = error.code(), %error, "plugin call failed");
