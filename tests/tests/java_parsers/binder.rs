@@ -31,7 +31,8 @@ fn normalize(path: &str) -> String {
 /// Returns the values in the findings: those of the profile `prod`, or else those without a profile.
 fn seen_values(findings: &[Value]) -> Values {
     let (mut values, mut of_prod) = (Values::new(), Values::new());
-    for finding in findings {
+    // The node adds warnings of its own, for example that `012345` is an octal number.
+    for finding in findings.iter().filter(|finding| finding["plugin"] == "json-schema") {
         let [path, message] = ["path", "message"].map(|field| finding[field].as_str().expect("text"));
         let (values, message) = match message.strip_suffix(IN_PROD) {
             Some(message) => (&mut of_prod, message),
