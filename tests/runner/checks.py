@@ -140,6 +140,13 @@ def shell() -> None:
     run("shellcheck", *new_files((".sh",), "sh|bash"))
 
 
+def go() -> None:
+    """Checks the format of all Go files, and vets the oracles' client. The plugins in Go need generated bindings to compile."""
+    if unformatted := output("gofmt", "-l", *new_files((".go",))):
+        raise CheckError(f"run `gofmt -w` on these files:\n{unformatted}")
+    run("go", "vet", ".", cwd=ROOT / "tests/oracles/go", env={"CGO_ENABLED": "0", "GOTOOLCHAIN": "local"})
+
+
 def typescript() -> None:
     """Lints TypeScript files, and type-checks the sources: by their tsconfig.json, or on their own.
 

@@ -37,6 +37,14 @@ def deployment() -> None:
     run("tests/deploy/run", env={"README_TEST": str(tour_program().executable)})
 
 
+def quick_oracles() -> None:
+    run("tests/oracles/compare", env={"PYTHONDONTWRITEBYTECODE": "1"})
+
+
+def all_oracles() -> None:
+    run("tests/oracles/compare", "--full", env={"PYTHONDONTWRITEBYTECODE": "1"})
+
+
 def drill_table() -> None:
     run("tests/drills")
 

@@ -183,6 +183,7 @@ EXTENDED = [
             checks.dependencies,
             checks.python,
             checks.shell,
+            checks.go,
             checks.typescript,
             checks.alert_rules,
             checks.workflows,
@@ -258,6 +259,13 @@ EXTENDED = [
         tests=("tutorial::tutorial_works_*",),
     ),
     Suite(
+        "oracles",
+        "the HTTP, SCRIPT, GRPC and TCP checks against curl and Go's clients, on generated servers",
+        cores=OWN_CORES,
+        tools=("oracles",),
+        steps=(scenarios.quick_oracles,),
+    ),
+    Suite(
         "browser",
         "the web console's types, lint and committed assets, and the service pages in Chromium",
         cores=OWN_CORES,
@@ -298,6 +306,14 @@ OTHERS = [
         ),
         tests=("servers::*", "mariadb::*", "muster-mysql-check/mariadb::*"),
         excluded_tests=("servers::states::*", "servers::failover::*"),
+    ),
+    Suite(
+        "all-oracles",
+        "the checks against curl and Go's clients, on real servers and more generated ones",
+        covers="oracles",
+        cores=OWN_CORES,
+        tools=("oracles", "web-servers", "nginx", "haproxy", "redis", "mariadb"),
+        steps=(scenarios.all_oracles,),
     ),
     Suite(
         "failovers",
