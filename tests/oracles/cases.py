@@ -15,14 +15,23 @@ GO_CLIENT = TARGET / "clients/oracles/client"
 type Dimensions = Mapping[str, tuple[str, ...]]
 type Traits = Mapping[str, str]
 
-# By trait, the checks that may pass or fail against the clients' result. See "Protocol limits" in the reference's
+HTTP_CHECKS = ("HTTP", "HTTP expect", "SCRIPT")
+# By traits, the checks that may pass or fail against the clients' result. See "Protocol limits" in the reference's
 # check-codes.md. Besides, the clients are told to do as the checks do: to follow no redirect, and to speak only HTTP/1.
 DELIBERATE = {
     # `expect` reads the first 64 KiB, and sees neither text nor errors after them.
     "text=after-100k": {"HTTP expect": "fail"},
     "text=before-100k": {"HTTP expect": "pass"},
-    "tls=cbc": dict.fromkeys(("HTTP", "HTTP expect", "SCRIPT"), "fail"),
-    "tls=p521-key": dict.fromkeys(("HTTP", "HTTP expect", "SCRIPT", "GRPC"), "fail"),
+    # hyper is stricter about the status line, and more tolerant of blank lines before it and of lines that are no header.
+    **{f"line={line}": dict.fromkeys(HTTP_CHECKS, "fail") for line in ("two-spaces", "2.0")},
+    "line=after-blank-line": dict.fromkeys(HTTP_CHECKS, "pass"),
+    "header=no-colon": dict.fromkeys(HTTP_CHECKS, "pass"),
+    # The clients deliver the text and then report the reset. Scripts that do not read their request end like that.
+    "framing=until-close,close=reset": dict.fromkeys(HTTP_CHECKS, "pass"),
+    # A successful call with `SERVING` is gRPC, whatever its content type says.
+    "head=html": {"GRPC": "pass"},
+    "tls=cbc": dict.fromkeys(HTTP_CHECKS, "fail"),
+    "tls=p521-key": dict.fromkeys((*HTTP_CHECKS, "GRPC"), "fail"),
 }
 # Only servers with these traits can leave a client waiting. They get a shorter timeout, and send all else within a second.
 HANGING = ("close=never", "framing=endless", "trailers=none", "full-backlog")
