@@ -32,6 +32,9 @@ MANUAL_MARKDOWN = ("README.md", "host/docs/*", "examples/*")
 # What the test program `servers` and the scripts of tests/states read.
 SERVER_MARKDOWN = ("tests/states/STATES.md", "host/docs/operations/monitoring.md", "host/docs/reference/check-codes.md")
 CONSOLE_MARKDOWN = ("host/console/*", "host/docs/reference/console.md")
+# Each entry is one end-to-end test program, except for the modules that several include.
+PROGRAMS_DIRECTORY = "tests/tests/"
+SHARED_TEST_MODULES = ("pages",)
 
 
 class Load(Enum):
@@ -72,6 +75,8 @@ class Suite:
     runs_remaining_tests: bool = False
     # likewise, the tests of all other packages
     runs_crate_tests: bool = False
+    # whether its steps read or run the programs in tests/tests
+    uses_all_programs: bool = False
     # before any suite starts, before this suite's tests, and after them
     build: tuple[Step, ...] = ()
     before: tuple[Step, ...] = ()
@@ -83,6 +88,9 @@ class Suite:
 
     def depends_on(self, path: str) -> bool:
         """Returns whether the content of this file of the checkout can change the suite's result."""
+        if path.startswith(PROGRAMS_DIRECTORY):
+            program = path.removeprefix(PROGRAMS_DIRECTORY).partition("/")[0].removesuffix(".rs")
+            return self.uses_all_programs or program in SHARED_TEST_MODULES or needs_program(self, program)
         patterns = EMBEDDED_MARKDOWN + self.markdown
         return not path.endswith(".md") or any(fnmatchcase(path, pattern) for pattern in patterns)
 
@@ -133,6 +141,7 @@ DEFAULT = [
         "lint",
         "rustfmt, frozen interfaces, module cycles, coverage of Nacos's behaviour",
         cores=BACKGROUND,
+        uses_all_programs=True,
         markdown=ALL_MARKDOWN,
         steps=(
             checks.rustfmt,
@@ -173,6 +182,7 @@ EXTENDED = [
         "checks",
         "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, workflows",
         cores=BACKGROUND,
+        uses_all_programs=True,
         markdown=ALL_MARKDOWN,
         tools=("linters",),
         steps=(
@@ -193,6 +203,7 @@ EXTENDED = [
         "docs",
         "links in the docs, the book, the pages that alerts and messages name, the code blocks of Chinese pages",
         cores=BACKGROUND,
+        uses_all_programs=True,
         markdown=ALL_MARKDOWN,
         tools=("book", "lychee"),
         steps=(checks.links, manual.book, manual.cited_headings, manual.translations),
@@ -373,6 +384,7 @@ OTHERS = [
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
         cores=1,
+        uses_all_programs=True,
         markdown=ALL_MARKDOWN,
         tools=("kubernetes", "packaging"),
         build=(scenarios.build_tour,),
@@ -426,6 +438,7 @@ OTHERS = [
         "upgrade",
         f"a rolling upgrade under load from {last_release.LAST_RELEASE}, which it builds first",
         cores=OWN_CORES,
+        uses_all_programs=True,
         tools=(
             *("java-2", "java-3", "go-grpc", "production", "spring-cloud", "dubbo", "spring-actuator"),
             *("mariadb", "postgresql", "redis"),
@@ -482,6 +495,7 @@ ON_REQUEST = [
         "platforms",
         "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
         cores=OWN_CORES,
+        uses_all_programs=True,
         markdown=ALL_MARKDOWN,
         tools=("book", "cross"),
         build=(platforms.build_for_arm64, platforms.install_with_cargo),

@@ -150,6 +150,27 @@ class ReleaseTest(TemporaryDirectoryTest):
         self.assertEqual(main.run_release([Suite("unit", "", cores=1, runs_crate_tests=True)], self.passes()), 1)
 
 
+class ProgramDependencyTest(unittest.TestCase):
+    def test_an_edit_of_a_test_ends_only_the_passes_of_the_suites_that_use_it(self):
+        def affected(path):
+            return {suite.name for suite in suites.RELEASE if suite.depends_on(f"tests/tests/{path}")}
+
+        readers = {"lint", "checks", "docs", "deploy", "upgrade"}
+        self.assertEqual(affected("java_parsers/binder.rs"), readers | {"spring"})
+        self.assertEqual(affected("dubbo.rs"), readers | {"dubbo"})
+        self.assertEqual(affected("conformance/filters.rs"), readers | {"node", "realtime"})
+        self.assertEqual(affected("pages/mod.rs"), {suite.name for suite in suites.RELEASE})
+
+    def test_programs_share_only_the_listed_modules(self):
+        included = {
+            Path(os.path.normpath(Path(source).parent / module)).parts[2]
+            for source in source_files()
+            if source.startswith(suites.PROGRAMS_DIRECTORY) and source.endswith(".rs")
+            for module in re.findall(r'#\[path = "(\.\./\w[^"]*)"', (ROOT / source).read_text())
+        }
+        self.assertLessEqual(included, set(suites.SHARED_TEST_MODULES))
+
+
 class MarkdownTest(unittest.TestCase):
     def test_suites_depend_on_the_markdown_that_is_compiled_into_their_programs(self):
         def readers(source):
