@@ -5,6 +5,8 @@
 
 const NAME: &[u8] = b"grpc-status";
 const HUFFMAN_NAME: &[u8] = &[0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f];
+const STATUS_NAME: &[u8] = b":status";
+const HUFFMAN_STATUS_NAME: &[u8] = &[0xb8, 0x84, 0x8d, 0x36, 0xa3];
 /// The entries of the static table for `:status`, and the index of the first.
 const STATIC_STATUSES: [u16; 7] = [200, 204, 206, 304, 400, 404, 500];
 const FIRST_STATUS_INDEX: usize = 8;
@@ -35,6 +37,9 @@ struct Field<'a> {
 /// Returns the HTTP status, which is the first field of a response.
 pub(crate) fn http_status(mut block: &[u8]) -> Option<u16> {
     let field = take_field(&mut block)?;
+    if matches!(field.name, Some(Literal::Plain(STATUS_NAME) | Literal::Huffman(HUFFMAN_STATUS_NAME))) {
+        return field.value?.number();
+    }
     let listed = *STATIC_STATUSES.get(field.index.checked_sub(FIRST_STATUS_INDEX)?)?;
     field.value.map_or(Some(listed), |value| value.number())
 }
@@ -132,6 +137,8 @@ mod tests {
             (b"\x48\x03502", Some(502)),
             (b"\x4e\x82\x6c\x02", Some(502)),
             (b"\x48\x83\x64\x0e\xff", Some(307)),
+            (b"\x00\x07:status\x03200", Some(200)),
+            (b"\x00\x85\xb8\x84\x8d\x36\xa3\x03200", Some(200)),
             (b"\x00\x01a\x011", None),
         ] {
             assert_eq!(http_status(block), expected, "{block:?}");
