@@ -298,7 +298,7 @@ fn parse_status(message: &[u8]) -> Option<HealthResponse> {
     )
 }
 
-/// Decodes `ServingStatus status = 1`, which is omitted if 0. Skips other fields, as Protocol Buffers require.
+/// Decodes `ServingStatus status = 1`, which is omitted if 0. Skips unknown fields.
 fn serving_status(mut message: &[u8]) -> Option<u64> {
     let mut status = 0;
     while !message.is_empty() {

@@ -13,7 +13,7 @@ use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
 use crate::runtime::call::{
     self, CallFailure, CallReport, CallRequest, GuestError, GuestExport, GuestResult,
 };
-use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::caller::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;

@@ -5,13 +5,12 @@
 //! succeeds for none. The probes of a health check never meet it: their targets have a [`TargetBackoff`].
 //! No I/O: time is an argument, in milliseconds since any fixed instant.
 
+use super::caller::PluginCaller;
 use super::subscriber_classes::SubscriberClasses;
 use super::target_backoff::TargetBackoff;
 use crate::input::candidates::{FilterSubscriber, SubscriberReads};
 use muster_core::Millis;
-use muster_core::verdicts::plugin::{Settings, Target};
 use std::collections::HashMap;
-use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 /// Number of consecutive faults that opens the breaker.
 const MAX_CONSECUTIVE_FAULTS: u32 = 5;
@@ -36,49 +35,6 @@ pub(crate) enum CallOutcome {
 /// Maximum number of callers with their own breaker. Faults of further callers are not counted; only the
 /// per-call limits apply to them.
 const MAX_TRACKED_CALLERS: usize = 4_096;
-
-/// On whose behalf a call is made.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) enum PluginCaller {
-    /// The node itself.
-    #[default]
-    Node,
-    /// A filtered service, whose owners control its instances.
-    Service(u64),
-    /// The subscribers of a service on whose attributes a filter has faulted.
-    Subscribers(u64),
-    /// The target of a health check, with its privileged settings, which may be code.
-    Target(u64),
-    /// Validation or test of proposed settings. Faults here affect no other caller.
-    Validation(u64),
-}
-
-impl PluginCaller {
-    pub(crate) fn for_service(namespace: &str, group: &str, service: &str) -> Self {
-        Self::Service(hash_of(&(namespace, group, service)))
-    }
-
-    /// A change of one of the `privileged` settings, such as a corrected script, ends the target's back-off.
-    pub(crate) fn for_check(target: &Target, settings: &Settings, privileged: &[String]) -> Self {
-        let values: Vec<_> = privileged.iter().map(|key| settings.get(key)).collect();
-        let Target { namespace, group, service, cluster, address, port, metadata: _ } = target;
-        Self::Target(hash_of(&(namespace, group, service, cluster, address, port, values)))
-    }
-
-    pub(crate) fn for_validation(settings: &Settings) -> Self {
-        Self::Validation(hash_of(settings))
-    }
-
-    pub(crate) fn for_test(settings: &Settings) -> Self {
-        Self::Validation(hash_of(&("test", settings)))
-    }
-}
-
-pub(super) fn hash_of(value: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
-}
 
 /// Scope and remaining duration of a quarantine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,7 +70,7 @@ impl CircuitBreakers {
             .map_err(QuarantineScope::PerCaller)
     }
 
-    /// Returns the caller of a filter for `subscriber`: its class if that has recent faults, or else `service`.
+    /// Returns the class of `subscriber` if a filter has recently faulted for it, or else `service`.
     pub(crate) fn filter_caller(&self, service: PluginCaller, subscriber: &FilterSubscriber) -> PluginCaller {
         let mut classes = self.faulting_subscribers.matching(service, subscriber);
         classes.find(|class| self.per_caller.contains_key(class)).unwrap_or(service)
@@ -375,6 +331,7 @@ impl CircuitBreaker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_core::verdicts::plugin::Settings;
 
     fn record_all(breaker: &mut CircuitBreaker, now: u64, outcomes: &[CallOutcome]) -> bool {
         outcomes.iter().fold(false, |_, outcome| breaker.record(Millis(now), *outcome))

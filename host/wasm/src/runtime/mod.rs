@@ -2,6 +2,7 @@
 
 pub(crate) mod backtrace;
 pub(crate) mod call;
+pub(crate) mod caller;
 pub(crate) mod circuit_breaker;
 pub(crate) mod client_certificates;
 pub(crate) mod code;

@@ -1,10 +1,10 @@
 //! Remembers for which subscribers a filter faults, so that its quarantine spares the others.
 //!
 //! A *class* is all subscribers of a service with the same values of the attributes that the filter had read
-//! when it faulted. For example, a filter traps after reading the label `zone=moon` of five subscribers. These
-//! five get a circuit breaker of their own, and the 450 with `zone=a` keep their filtered lists.
+//! when it faulted. For example, a filter traps after reading the label `zone=moon` of five subscribers.
+//! These five get a circuit breaker of their own, and the 450 with `zone=a` keep their filtered lists.
 
-use super::circuit_breaker::{PluginCaller, hash_of};
+use super::caller::{PluginCaller, hash_of};
 use crate::input::candidates::{FilterSubscriber, SubscriberReads};
 use std::collections::HashMap;
 

@@ -6,7 +6,7 @@ use crate::input::settings_change::SettingsChange;
 use crate::policy::call_scope::CallScope;
 use crate::policy::port_list::PortList;
 use crate::runtime::call::{self, CallRequest, ValidateCall};
-use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::caller::PluginCaller;
 use crate::runtime::descriptor;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::HostInner;

@@ -263,7 +263,7 @@ async fn echo(before: usize) -> SocketAddr {
         let length = stream.read(&mut request).await.unwrap_or(0);
         request.truncate(length);
         let text = String::from_utf8_lossy(&request).into_owned();
-        let value = text.lines().find_map(|line| line.strip_prefix("x-auth: ")).unwrap_or("none").to_owned();
+        let value = text.lines().find_map(|line| line.strip_prefix("X-Auth: ")).unwrap_or("none").to_owned();
         let encoded = STANDARD.encode(&value);
         let page = format!("{}{value}, {encoded}", " ".repeat(before));
         let head = format!("HTTP/1.1 200 OK\r\nx-seen: {value}\r\ncontent-length: {}\r\n\r\n", page.len());
@@ -334,7 +334,7 @@ async fn recording_server() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
             let mut request = vec![0; 4096];
             let length = stream.read(&mut request).await.unwrap_or(0);
             let text = String::from_utf8_lossy(&request[..length]).into_owned();
-            let value = text.lines().find_map(|line| line.strip_prefix("x-auth: ")).unwrap_or_default();
+            let value = text.lines().find_map(|line| line.strip_prefix("X-Auth: ")).unwrap_or_default();
             value.clone_into(&mut shared.lock().unwrap());
             // The client may be gone.
             let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await;

@@ -62,7 +62,7 @@ fn headers(destination: &FetchDestination, provided: &[(String, String)]) -> Res
         // The value may be a password, so it is not included in the error.
         let value = HeaderValue::from_bytes(value.as_bytes())
             .map_err(|_| other(format!("invalid value for header {name}")))?;
-        // Imported checks often have this header. The host decides that itself, and no response depends on it.
+        // Imported checks often have this header. The host sets it itself, and no verdict depends on it.
         let is_value = |known: &[u8]| value.as_bytes().eq_ignore_ascii_case(known);
         if name == header::CONNECTION && (is_value(b"close") || is_value(b"keep-alive")) {
             continue;

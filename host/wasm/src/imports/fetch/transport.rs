@@ -132,7 +132,7 @@ where
         None => FetchError::BadResponse(explain_response(&error)),
     };
     // Tolerate folded lines, which must be read as spaces (RFC 9112, section 5.2), a space before the colon,
-    // and malformed header lines. Hand-made servers may know a header only as others write it, such as `Host`.
+    // and malformed header lines. Hand-made servers may require the usual case of a name, as in `Host`.
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .allow_obsolete_multiline_headers_in_responses(true)

@@ -5,7 +5,7 @@ use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::handover::Handover;
 use crate::policy::call_scope::CallScope;
-use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::caller::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::{CallState, GuestState};
