@@ -85,6 +85,8 @@ test('the check form is short, shows the defaults that apply, and keeps its butt
   await expect(timeout).toHaveAttribute('placeholder', '3000');
   await expect(page.getByLabel('Passes until healthy')).toHaveAttribute('placeholder', '4');
   await expect(button(page, 'Save check')).toBeInViewport({ ratio: 1 });
+  await expect(page.getByLabel('Interval (ms)')).toHaveAttribute('placeholder', '5000');
   await page.getByRole('checkbox', { checked: true }).click();
-  await expect(timeout).toHaveAttribute('placeholder', '500');
+  await expect(page.getByLabel('Interval (ms)')).toHaveAttribute('placeholder', '500–5000');
+  await expect(timeout).toHaveAttribute('placeholder', '3000');
 });

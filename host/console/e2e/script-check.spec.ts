@@ -117,8 +117,9 @@ test('the overview reports a check that gives no results', async ({ page, api })
   await open(page, `?ns=${namespaceId}`);
   const overview = page.getByRole('main');
   await expect(overview).toContainText(`The check of ${serviceName} gives no results`, SLOW);
-  await expect(overview).toContainText(/Plugin SCRIPT.*the login is refused/, SLOW);
+  await expect(overview).toContainText('The login is refused', SLOW);
+  await expect(overview).not.toContainText('Plugin SCRIPT');
   await screenshot(page, 'check-without-results');
   await api('DELETE', '/v3/admin/ns/instance', instance);
-  await expect(overview).not.toContainText('Plugin SCRIPT', SLOW);
+  await expect(overview).not.toContainText('a failure would go unnoticed', SLOW);
 });
