@@ -256,11 +256,16 @@ impl Drop for MockNacos {
 impl State {
     fn handle(&mut self, method: &str, target: &str, authorization: &str, body: &str) -> (u16, String) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let path = path.strip_prefix("/nacos").unwrap_or_default();
         let recording = &self.recording;
         if let Some(status) = self.failure {
             return (status, String::new());
         }
+        let path = match path.strip_prefix("/nacos") {
+            Some(path) => path,
+            // A probe for the context path. A client gets this far if an outage ends between two probes.
+            None if path.ends_with("/state") => return (404, String::new()),
+            None => "",
+        };
         if (method, path) == ("POST", "/v1/auth/users/login") {
             if body != format!("username=nacos&password={PASSWORD}") {
                 return self.responses[recording.wrong_password].clone();
