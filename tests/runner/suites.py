@@ -520,6 +520,7 @@ CRATE_PROGRAMS = 2
 # Tests that need the cores, or would delay timers that others observe. They run after the rest of their suite, on
 # cores of their own.
 CPU_HEAVY = (
+    "cli::apply_limits::bindings_must_fit_*",
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
     "clients::drills::*",
@@ -529,7 +530,8 @@ CPU_HEAVY = (
     "cluster::effects::commands_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
-    "conformance::hot_swap::fix_for_a_crashing_check_*",
+    # Each compiles several plugins.
+    *(f"conformance::hot_swap::{name}_*" for name in ("faulty", "fix_for", "good", "new_version", "slow")),
     "muster-wasm/plugins::guests::endless_loop::*",
     "muster-wasm/plugins::guests::loops_when_described::*",
     "probes::projects::*_in_python*",
