@@ -304,6 +304,8 @@ impl StoredBinding {
 pub struct CheckBinding {
     /// The binding's row.
     pub stored: StoredBinding,
+    /// The [id](BindingScope::id) of its scope, which is too slow to compute for each comparison.
+    pub(crate) id: String,
     /// The service clusters that the binding covers.
     pub clusters: Scope,
     /// The metadata keys that an instance must have, each with the pattern of its value.
@@ -321,11 +323,13 @@ impl CheckBinding {
         let StoredBinding { scope, check, revision, .. } = &stored;
         let conditions =
             scope.metadata.iter().map(|(key, value)| (key.clone(), WildcardPattern::wildcard(value)));
+        let id = scope.id();
         Self {
             clusters: scope.clusters(),
             conditions: conditions.collect(),
             checker: check.as_ref().map(|check| Arc::new(check.settings.checker.clone())),
-            revision: format!("{:x}.{revision}", hash(scope.id().as_bytes())).into(),
+            revision: format!("{:x}.{revision}", hash(id.as_bytes())).into(),
+            id,
             stored,
         }
     }

@@ -204,7 +204,7 @@ impl CheckRules {
     /// `None`.
     #[must_use]
     pub fn with_binding(mut self, id: &str, row: Option<StoredBinding>) -> Self {
-        self.bindings.retain(|binding| binding.stored.scope.id() != id);
+        self.bindings.retain(|binding| binding.id != id);
         if let Some(new) = row.map(CheckBinding::new) {
             let at = self.bindings.partition_point(|other| other.precedence() < new.precedence());
             self.bindings.insert(at, Arc::new(new));
