@@ -29,6 +29,8 @@ struct Site {
     asked: Vec<TargetId>,
     /// By service name.
     max_lateness: BTreeMap<String, u64>,
+    /// The times at which the probes of each target have started.
+    starts: BTreeMap<u16, Vec<u64>>,
 }
 
 impl Site {
@@ -56,6 +58,7 @@ impl Site {
             events: BTreeMap::new(),
             asked: Vec::new(),
             max_lateness: BTreeMap::new(),
+            starts: BTreeMap::new(),
         }
     }
 
@@ -109,6 +112,7 @@ impl Site {
             let mut after =
                 |delay: u64, id, event| self.events.entry(time + delay).or_default().push((id, event));
             for (_, job) in self.node.probes.drain(..) {
+                self.starts.entry(job.target.port).or_default().push(time);
                 let lateness = self.max_lateness.entry(job.target.service.clone()).or_default();
                 *lateness = job.lateness.0.max(*lateness);
                 if self.dark.contains(&job.target.port) {
@@ -256,4 +260,36 @@ fn a_majority_takes_over_the_checks_of_a_suspected_member() {
     let own = probed_here(&[]);
     assert!(probed_here(&[2]) > own);
     assert_eq!(probed_here(&[2, 3]), own);
+}
+
+#[test]
+fn probes_start_in_batches_and_keep_their_interval() {
+    let mut site = Site::new(ProbeLimits::default());
+    site.add("orders", 1_000);
+    site.run_for(4 * INTERVAL);
+    site.starts.clear();
+    site.run_for(2 * INTERVAL);
+    let times: BTreeSet<_> = site.starts.values().flatten().collect();
+    assert!(times.len() <= 100, "{} batches", times.len());
+    for port in &site.ports {
+        let starts = &site.starts[port];
+        assert_eq!(*starts, [starts[0], starts[0] + INTERVAL]);
+    }
+}
+
+#[test]
+fn a_queued_probe_does_not_start_after_its_check_is_turned_off() {
+    let mut site = Site::new(ProbeLimits { node: 1, ..ProbeLimits::default() });
+    site.dark = site.add("orders", 10).into_iter().collect();
+    site.run_for(2 * INTERVAL);
+    assert!(site.node.naming.view().counters().checks_waiting > 0);
+    site.node.propose(Command::SetSwitch { entry: "check".into(), value: "false".into() });
+    site.starts.clear();
+    site.run_for(4 * INTERVAL);
+    assert_eq!(site.starts, BTreeMap::new());
+
+    site.node.propose(Command::SetSwitch { entry: "check".into(), value: "true".into() });
+    site.dark.clear();
+    site.run_for(2 * INTERVAL);
+    assert_eq!(site.starts.len(), 10);
 }

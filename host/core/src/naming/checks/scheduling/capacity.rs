@@ -82,6 +82,11 @@ impl ProbeCapacity {
         self.running
     }
 
+    /// Returns how many probes may be due together without being queued, even if they are all of one service.
+    pub(super) fn max_batch(&self) -> usize {
+        (self.limits.busy / 4).max(1)
+    }
+
     /// Returns the number of queued probes, including those of removed targets.
     pub(super) fn queued(&self) -> usize {
         self.queues.iter().map(SlotQueue::len).sum::<usize>() + self.hosts.waiting()

@@ -94,7 +94,11 @@ impl ProbeScheduler {
     }
 
     pub(crate) fn has_targets(&self) -> bool {
-        self.slots.len() > self.free.len()
+        self.target_count() > 0
+    }
+
+    const fn target_count(&self) -> usize {
+        self.slots.len() - self.free.len()
     }
 
     /// Returns the number of probes that wait for capacity.
@@ -105,7 +109,7 @@ impl ProbeScheduler {
     /// Returns the statistics of targets and probes.
     pub(super) fn counters(&self) -> NamingCounters {
         NamingCounters {
-            targets: self.slots.len() - self.free.len(),
+            targets: self.target_count(),
             checks_running: self.capacity.running(),
             checks_waiting: self.queued(),
             checks_shared: self.shared_results,

@@ -19,6 +19,13 @@ use crate::verdicts::check_state::STARTUP_INTERVAL;
 
 /// Number of timers that a target on standby skips between two reviews.
 const STANDBY_ROUNDS: u8 = 15;
+/// The steps to which the time of a regular probe may be rounded down, in milliseconds. Each divides the
+/// usual intervals, so that a rounded time stays on its step.
+const STEPS: [u64; 3] = [100, 50, 20];
+/// A step is at most this fraction of the interval.
+const MIN_STEPS_PER_INTERVAL: usize = 20;
+/// With fewer targets, hardly any would be due together.
+const MIN_TARGETS_FOR_STEPS: usize = 100;
 
 impl ProbeScheduler {
     /// Returns when a new target is first probed.
@@ -85,9 +92,12 @@ impl ProbeScheduler {
         let Some(target) = self.get_mut(id) else { return };
         let max_advance = if std::mem::take(&mut target.needs_spread) { target.interval.0 / 2 } else { 0 };
         let advance = Millis(self.random.up_to(max_advance));
+        let targets = self.target_count();
+        let max_batch = self.capacity.max_batch();
         let Some(target) = self.get_mut(id) else { return };
         let pause = (target.interval + jitter).since(advance);
-        target.due = now + if target.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
+        let pause = if target.is_starting(now) { pause.min(STARTUP_INTERVAL) } else { pause };
+        target.due = round_to_step(now + pause, pause, targets, max_batch);
         timers.insert(target.due, Timer::Probe(id));
     }
 
@@ -175,6 +185,17 @@ impl ProbeScheduler {
         self.schedule_with_jitter(now, id, Millis(0), timers);
         true
     }
+}
+
+/// Rounds the time of a probe down, so that the probes of a node with this many `targets` start in batches.
+///
+/// Waking the threads costs more than a probe. For example, 1,000 targets with an interval of 5 s would wake
+/// them 87 times a second for two probes. With a step of 50 ms, they wake 20 times for ten probes.
+/// The step is short enough that the average batch has at most `max_batch` probes.
+fn round_to_step(due: Millis, interval: Millis, targets: usize, max_batch: usize) -> Millis {
+    let longest = interval.0 / MIN_STEPS_PER_INTERVAL.max(targets.div_ceil(max_batch)) as u64;
+    let step = STEPS.into_iter().find(|step| *step <= longest && targets >= MIN_TARGETS_FOR_STEPS);
+    step.map_or(due, |step| Millis(due.0 - due.0 % step))
 }
 
 /// A xorshift64* generator for delays. Not for secrets.

@@ -24,7 +24,7 @@ impl HealthChecks {
         let Some((subject, check)) = self.look_up(registry, id) else {
             return self.end_saved_target(registry, id);
         };
-        let is_disabled = !self.selector.is_enabled(subject.service.key) || check.checker.is_none();
+        let is_disabled = self.is_disabled(subject, &check);
         if is_disabled && self.scheduler.get(id).is_some_and(Target::is_saved) {
             return self.end_saved_target(registry, id);
         }
@@ -43,6 +43,11 @@ impl HealthChecks {
             }
             DueAction::Wait => _ = self.evaluator.open_gap(now, id, subject.service.key, timers),
         }
+    }
+
+    /// Returns whether an instance has no check, or the checks of its service are turned off.
+    fn is_disabled(&self, subject: Subject<'_>, check: &ResolvedCheck) -> bool {
+        !self.selector.is_enabled(subject.service.key) || check.checker.is_none()
     }
 
     /// Handles the timer of a target that another member probes, or whose check `is_disabled`.
@@ -85,6 +90,11 @@ impl HealthChecks {
                 self.end_saved_target(registry, id);
                 continue;
             };
+            // The check may have been turned off while the probe was queued.
+            if self.is_disabled(subject, &check) {
+                self.probe_due(now, registry, id);
+                continue;
+            }
             self.start_probe(now, registry, id, subject, &check);
             self.output.lateness.record(now, self.scheduler.start_delay(id, &check.profile));
         }
