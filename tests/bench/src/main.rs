@@ -30,7 +30,7 @@ use cores::Cores;
 use environment::{Build, Environment, Origin};
 use network::PrivateNetwork;
 use node::{NodeOptions, Nodes};
-use peers::Peers;
+use peers::{Peer, Peers};
 use report::Report;
 use std::path::PathBuf;
 use tokio::runtime::Runtime;
@@ -89,6 +89,8 @@ enum Role {
     #[command(hide = true)]
     Bare(bare::BareOptions),
     #[command(hide = true)]
+    BareProbes(bare::probes::BareProbes),
+    #[command(hide = true)]
     CheckTarget { protocol: check_target::Protocol },
 }
 
@@ -96,6 +98,7 @@ fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     match arguments.role {
         Some(Role::Bare(options)) => Runtime::new()?.block_on(bare::serve(options)),
+        Some(Role::BareProbes(options)) => bare::probes::run(&options),
         Some(Role::CheckTarget { protocol }) => check_target::serve(protocol),
         None => measure(arguments),
     }
@@ -106,7 +109,7 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
         arguments;
     let selected = if only.is_empty() { Benchmark::value_variants() } else { &only };
     let has_firewall = selected.contains(&Benchmark::Outage) || selected.contains(&Benchmark::Company);
-    let runs_nacos = selected.contains(&Benchmark::Nacos) && nacos.is_some();
+    let runs_nacos = nacos.is_some() && selected.iter().any(|one| one.peers().contains(&Peer::Nacos));
     options.ensure_used(selected, nacos.is_some())?;
     let sections = selected.iter().map(|benchmark| update_page.then(|| benchmark.section()).transpose());
     let sections = sections.collect::<anyhow::Result<Vec<_>>>()?;

@@ -39,6 +39,12 @@ impl Metrics {
         Ok(self.find(name).map_or(Ok(0.0), str::parse)?)
     }
 
+    /// Returns the sum of the series of `name` that have `label`, such as `outcome="passed"`.
+    pub(crate) fn sum(&self, name: &str, label: &str) -> anyhow::Result<f64> {
+        let series = self.0.lines().filter_map(|line| line.strip_prefix(name)?.split_once("} "));
+        series.filter(|(labels, _)| labels.contains(label)).map(|(_, value)| Ok(value.parse::<f64>()?)).sum()
+    }
+
     fn find(&self, name: &str) -> Option<&str> {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
     }

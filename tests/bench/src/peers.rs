@@ -20,7 +20,7 @@ const R_NACOS_STARTS: usize = 8;
 /// r-nacos may acknowledge a write before it can be read.
 const R_NACOS_APPLY_TIME: Duration = Duration::from_millis(500);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Peer {
     Nacos,
     RNacos,

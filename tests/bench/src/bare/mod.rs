@@ -2,6 +2,7 @@
 
 mod grpc;
 mod http;
+pub(crate) mod probes;
 
 use crate::cores::Cores;
 use crate::process::{Server, announce, stdin_closed};

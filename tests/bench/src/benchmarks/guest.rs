@@ -67,6 +67,21 @@ pub(super) async fn register_checked(
     size: usize,
     check_port: u16,
 ) -> anyhow::Result<()> {
+    register_instances(node, checker, services, size, check_port).await?;
+    eventually("all targets to be scheduled", async || {
+        Ok(Metrics::scrape(node).await?.get("muster_check_targets")? >= (services * size) as f64)
+    })
+    .await
+}
+
+/// Creates the services with their check, and registers the instances. `node` may also be a Nacos.
+pub(super) async fn register_instances(
+    node: &Server,
+    checker: &str,
+    services: usize,
+    size: usize,
+    check_port: u16,
+) -> anyhow::Result<()> {
     let checker = encode(checker);
     let check = format!(
         "clusterName=DEFAULT&checkPort={check_port}&useInstancePort4Check=false&healthChecker={checker}"
@@ -84,10 +99,7 @@ pub(super) async fn register_checked(
     ] {
         Load::new(node, Protocol::Http, 64, requests, "ok").send_all().await?;
     }
-    eventually("all targets to be scheduled", async || {
-        Ok(Metrics::scrape(node).await?.get("muster_check_targets")? >= (services * size) as f64)
-    })
-    .await
+    Ok(())
 }
 
 /// Returns the name of a service.

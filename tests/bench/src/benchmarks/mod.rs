@@ -3,7 +3,6 @@
 mod checks;
 mod commands;
 mod company;
-mod consul;
 mod guest;
 mod http;
 mod lists;
@@ -12,6 +11,7 @@ mod nacos;
 mod notify;
 mod options;
 mod outage;
+mod probes;
 mod publish;
 mod scale;
 mod sick;
@@ -45,8 +45,8 @@ pub(crate) enum Benchmark {
     Notify,
     /// Bundled health checks against native code
     Checks,
-    /// CPU of a node per HTTP check, against a Consul agent
-    Consul,
+    /// CPU of the whole process per check
+    Probes,
     /// Heap memory per instance, connection and configuration
     Memory,
     /// Three members with a million instances
@@ -79,7 +79,8 @@ impl Benchmark {
     pub(crate) fn peers(self) -> &'static [Peer] {
         match self {
             Self::Nacos | Self::Company => &[Peer::Nacos],
-            Self::Outage | Self::Consul => &[Peer::Consul],
+            Self::Outage => &[Peer::Consul],
+            Self::Probes => &[Peer::Nacos, Peer::Consul],
             Self::Http | Self::Notify | Self::Memory => &[Peer::RNacos],
             Self::Publish => &[Peer::RNacos, Peer::Etcd],
             Self::Replicated => &[Peer::Etcd],
@@ -129,7 +130,7 @@ impl Benchmark {
                 Builder::new_current_thread().enable_all().build()?.block_on(notify::run(context))
             }
             Self::Checks => checks::run(context),
-            Self::Consul => Runtime::new()?.block_on(consul::run(context)),
+            Self::Probes => Runtime::new()?.block_on(probes::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
             Self::Scale => Runtime::new()?.block_on(scale::run(context)),
             Self::Sites => Runtime::new()?.block_on(sites::run(context)),
