@@ -3,6 +3,7 @@
 mod configs;
 mod dns;
 mod dumps;
+mod grpc_health;
 mod id_tokens;
 mod manifests;
 mod payload;
