@@ -521,6 +521,7 @@ CRATE_PROGRAMS = 2
 # cores of their own.
 CPU_HEAVY = (
     "cli::apply_limits::bindings_must_fit_*",
+    "cli::bulk::a_large_directory_*",
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
     "clients::drills::*",
@@ -544,6 +545,7 @@ CPU_HEAVY = (
     "conformance::plugin_compilation::*",
     "conformance::config_large::*",
     "conformance::config_disk::*",
+    "conformance::config_tenants::slow_readers_*",
     "conformance::list_caps::*",
     "conformance::naming_limits::oversized_*",
     "conformance::config_oversized::*",
